@@ -1217,8 +1217,8 @@ typedef struct cairn_scan_options {
     // If this is not 0, the newest message comes first. Such a scan cannot wait. Without `until`,
     // it ends at the oldest message that the log still has.
     uint32_t reverse;
-    // If this is not 0, the scan ends where the log is synced, in each flush mode. It starts no
-    // sync.
+    // If this is not 0, the scan ends where the log is synced, in each flush mode. It asks the
+    // writer for no sync. If no writer lives, it syncs the files itself.
     uint32_t durable;
     // If this is not 0, the scan returns the messages of a pack or an inner batch one by one, and
     // each body without its compression. The filter and the key then test each message.
@@ -2624,10 +2624,15 @@ void cairn_queue_ids_free(struct cairn_queue_ids *queue_ids);
 // Makes a tail that begins at a queue offset. The queue need not exist yet. `filter` can be NULL
 // for all messages.
 //
-// The tail skips messages that retention has deleted.
+// Unless the store is a reader or a cluster, the tail returns only durable messages. It asks for
+// their sync and waits for it, also with a timeout of 0. `read_uncommitted` turns that off.
 //
-// If the queue ends before `from_offset`, as after a power failure or in a restored backup, the
-// tail begins at the end, and the store logs a warning.
+// If messages that the tail has not returned are gone, this call or `cairn_tail_next` gives
+// `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`, unless `strict_tail` is off. `from_offset` 0 is the oldest
+// message.
+//
+// If the queue ends before `from_offset`, as in a restored backup, the tail begins at the end, and
+// the store logs a warning.
 CAIRN_MUST_CHECK
 cairn_status cairn_tail_open(const struct cairn_store *store,
                              struct cairn_str topic,
@@ -2641,12 +2646,9 @@ cairn_status cairn_tail_open(const struct cairn_store *store,
 // its offsets are physical offsets. `from_offset` 0 is the oldest message. It needs no consume
 // queues.
 //
-// Like the tail of a queue, it returns only durable messages if the writer has synchronous flush,
-// unless `read_uncommitted` is set. If retention has removed the next messages, it continues with
-// the first one that is there.
-//
-// Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` if `from_offset` is not 0, and the queues show that
-// retention has already removed messages of the topic after it.
+// Like the tail of a queue, it returns only durable messages, and gives
+// `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` if messages that it has not returned are gone. Without
+// queues, each removed message counts as one of these.
 CAIRN_MUST_CHECK
 cairn_status cairn_tail_open_topic(const struct cairn_store *store,
                                    struct cairn_str topic,

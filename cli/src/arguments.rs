@@ -272,7 +272,8 @@ pub(crate) struct Cat {
     pub(crate) after_offset: Option<u64>,
     /// Start at this queue offset; needs -t and -q
     ///
-    /// With --reverse, the command prints the messages before it.
+    /// If messages from there on were removed, the command says so, and ends with exit status 1. 0
+    /// is the oldest message. With --reverse, the command prints the messages before the offset.
     #[arg(long, value_name = "N", requires = "queue")]
     pub(crate) from_queue_offset: Option<u64>,
     /// Leave out messages with an earlier store time, for example 2026-12-18 or "1h ago"
@@ -295,12 +296,15 @@ pub(crate) struct Cat {
     /// Print the newest message first
     #[arg(long)]
     pub(crate) reverse: bool,
-    /// Only messages that are synced to the device; starts no sync
+    /// Only messages that are synced to the device
     ///
+    /// If no writer lives, the command syncs the files itself.
     /// Fails while RocketMQ has the store open, because it does not show how far it has synced.
     #[arg(long)]
     pub(crate) durable: bool,
     /// Wait for new messages until Ctrl-C
+    ///
+    /// Ends with exit status 1 if retention removes messages that it has not printed.
     #[arg(long)]
     pub(crate) follow: bool,
     /// Continue where the last command with this name has stopped, and save the new position

@@ -11,7 +11,7 @@ static void read_beside_the_writer(const std::string &directory) {
     const auto reader = cairnlog::Store::open_reader(directory);
     auto tail = reader.tail("orders", 0, 1); // queue 0, from queue offset 1 on
     if (const auto message = tail.next(60s)) {
-        std::println("{}, resume at {}", message->body(), tail.offset());
+        std::println("{}", message->body());
     }
 
     std::size_t bytes = 0;
@@ -79,7 +79,7 @@ int main(int argc, char **argv) {
 // Output:
 // 3 plums
 // 1 fig
-// 3 plums, resume at 2
+// 3 plums
 // 20 bytes of bodies
 // the last order: 1 fig
 // for ada: 20 pears

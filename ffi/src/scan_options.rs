@@ -44,8 +44,8 @@ pub struct cairn_scan_options {
     /// If this is not 0, the newest message comes first. Such a scan cannot wait. Without `until`,
     /// it ends at the oldest message that the log still has.
     pub reverse: u32,
-    /// If this is not 0, the scan ends where the log is synced, in each flush mode. It starts no
-    /// sync.
+    /// If this is not 0, the scan ends where the log is synced, in each flush mode. It asks the
+    /// writer for no sync. If no writer lives, it syncs the files itself.
     pub durable: u32,
     /// If this is not 0, the scan returns the messages of a pack or an inner batch one by one, and
     /// each body without its compression. The filter and the key then test each message.

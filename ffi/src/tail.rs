@@ -116,10 +116,15 @@ impl cairn_tail {
 /// Makes a tail that begins at a queue offset. The queue need not exist yet. `filter` can be NULL
 /// for all messages.
 ///
-/// The tail skips messages that retention has deleted.
+/// Unless the store is a reader or a cluster, the tail returns only durable messages. It asks for
+/// their sync and waits for it, also with a timeout of 0. `read_uncommitted` turns that off.
 ///
-/// If the queue ends before `from_offset`, as after a power failure or in a restored backup, the
-/// tail begins at the end, and the store logs a warning.
+/// If messages that the tail has not returned are gone, this call or `cairn_tail_next` gives
+/// `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`, unless `strict_tail` is off. `from_offset` 0 is the oldest
+/// message.
+///
+/// If the queue ends before `from_offset`, as in a restored backup, the tail begins at the end, and
+/// the store logs a warning.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_tail_open(
@@ -148,12 +153,9 @@ pub unsafe extern "C" fn cairn_tail_open(
 /// its offsets are physical offsets. `from_offset` 0 is the oldest message. It needs no consume
 /// queues.
 ///
-/// Like the tail of a queue, it returns only durable messages if the writer has synchronous flush,
-/// unless `read_uncommitted` is set. If retention has removed the next messages, it continues with
-/// the first one that is there.
-///
-/// Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` if `from_offset` is not 0, and the queues show that
-/// retention has already removed messages of the topic after it.
+/// Like the tail of a queue, it returns only durable messages, and gives
+/// `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` if messages that it has not returned are gone. Without
+/// queues, each removed message counts as one of these.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_tail_open_topic(

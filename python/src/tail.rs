@@ -25,8 +25,8 @@ const LOST_QUEUE_PAUSE: Duration = Duration::from_millis(50);
 /// An iterator over the messages of a queue, or of all queues of a topic, from `Store.tail`. At the
 /// end it waits for more.
 ///
-/// If it stopped because the time ran out, you can continue it later. It skips messages that
-/// retention removed. Threads can share it: each message goes to one of them.
+/// If it stopped because the time ran out, you can continue it later. Threads can share it: each
+/// message goes to one of them.
 #[pyclass(frozen, module = "cairnlog")]
 pub(crate) struct Tail {
     topic: String,
@@ -114,14 +114,15 @@ impl Tail {
             return Err(several_queues(py, &what, &queues));
         }
         // This fails if there cannot be such a queue. A position after its end is moved there.
-        let queue_id_or_first = queues.first().copied().unwrap_or(0);
-        let begin = || {
-            let tail = opened.tail(topic, queue_id_or_first, from, Filter::all());
-            tail.map(|tail| tail.offset())
+        let begin = |queue_id: &i32| {
+            let mut rules = rules.clone();
+            let from = opened.begin_tail(topic, *queue_id, from, &filter, &mut rules)?;
+            Ok(Cursor::new(*queue_id, from.to_i64(), rules))
         };
-        let from = blocking::run(py, begin).or_raise(py)?;
-        // The first read finds the other queues.
-        let cursors = Cursors(vec![Cursor::new(queue_id_or_first, from.to_i64(), rules.clone())]);
+        let queues = if queues.is_empty() { vec![0] } else { queues };
+        let begun = blocking::run(py, || queues.iter().map(begin).collect::<cairnlog::Result<_>>());
+        let cursors = Cursors(begun.or_raise(py)?);
+        let rules = cursors.0.first().map_or(rules, |first| first.rules.clone());
         Ok(Self {
             topic: topic.to_owned(),
             queue_id,

@@ -131,7 +131,7 @@ def test_a_tail_follows_and_runs_out(directory: Path) -> None:
         found = [bytes((await anext(tail)).body) for _ in range(20)]
         await writer
         assert found == [b"%d" % n for n in range(20)]
-        assert [message async for message in store.tail_log(timeout=0.05)] == []
+        assert [message async for message in store.tail_log(store.max_offset, timeout=0.05)] == []
 
     run(directory, work)
 

@@ -92,7 +92,8 @@ def test_a_thousand_idle_tails_need_no_thread(directory: Path) -> None:
                 for n in range(0, 1000, 100):
                     await store.append("orders", b"%d" % n, queue_id=n)
                     assert bytes((await tasks[n]).body) == b"%d" % n
-                    looks[n] += 1
+                    # The message wakes its task, and so does its sync.
+                    looks[n] += 2
                 # Only the tasks that got a message were woken.
                 assert [one.looks for one in counted] == looks
                 assert waiting() == 990
@@ -139,7 +140,7 @@ def test_closing_ends_each_wait(directory: Path, reads: str) -> None:
         waits = [
             reader.wait_message("orders", 0, 0),
             reader.tail("orders").next_message(),
-            reader.tail_log().next_message(),
+            reader.tail_log(reader.max_offset).next_message(),
         ]
         tasks = [asyncio.ensure_future(wait) for wait in waits]
         if reader is store:

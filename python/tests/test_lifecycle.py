@@ -34,7 +34,7 @@ USES: dict[str, Callable[[Store], Any]] = {
     "read_log": lambda store: store.read_log(0),
     "scan": lambda store: list(store.scan()),
     "tail": lambda store: next(store.tail("orders", 0, 1)),
-    "tail_log": lambda store: next(store.tail_log()),
+    "tail_log": lambda store: next(store.tail_log(store.max_offset)),
     "read": lambda store: store.read("orders", 0, 0),
     "queue_range": lambda store: store.queue_range("orders", 0),
     "offset_at_time": lambda store: store.offset_at_time("orders", 0, 0),

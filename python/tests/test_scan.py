@@ -39,7 +39,7 @@ def test_next_message_waits_for_its_time(store: Store) -> None:
 
 def test_a_tail_gives_what_is_appended_later(store: Store) -> None:
     store.append("orders", b"before")
-    tail = store.tail_log(timeout=LONG)
+    tail = store.tail_log(store.max_offset, timeout=LONG)
     writer = threading.Thread(target=lambda: [store.append("orders", b"%d" % n) for n in range(50)])
     writer.start()
     bodies = [bytes(next(tail).body) for _ in range(50)]
@@ -120,7 +120,7 @@ def test_contents_come_once_and_in_order(open_store: OpenStore) -> None:
 
 
 def test_contents_of_a_tail_are_waited_for(store: Store) -> None:
-    tail = store.tail_log(timeout=LONG)
+    tail = store.tail_log(store.max_offset, timeout=LONG)
     writer = threading.Thread(target=lambda: store.append("orders", b"later"))
     writer.start()
     assert tail.next_contents() == [b"later"]
@@ -156,7 +156,7 @@ def test_contents_end_before_a_damaged_record(store: Store) -> None:
 
 def test_contents_of_the_present_file_survive_retention(open_store: OpenStore) -> None:
     size = 256 * 1024
-    store = open_store(segment_size_bytes=size)
+    store = open_store(segment_size_bytes=size, strict_tail=False)
     bodies = [b"%04d" % number * 250 for number in range(600)]
     files = [store.append("orders", body).physical_offset // size for body in bodies]
     store.flush()

@@ -12,7 +12,7 @@ from cairnlog import Store
 from conftest import LONG, NEVER, engine_threads, take_turns, wait_until
 
 WAITS: dict[str, Callable[[Store], Any]] = {
-    "tail of the log": lambda store: next(store.tail_log()),
+    "tail of the log": lambda store: next(store.tail_log(store.max_offset)),
     "tail of a queue": lambda store: next(store.tail("orders")),
     "next_message of a queue": lambda store: store.tail("orders", 1).next_message(NEVER),
     "poll": lambda store: store.consumer("billing", "orders").poll(),

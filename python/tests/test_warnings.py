@@ -26,7 +26,7 @@ def warnings() -> Iterator[list[str]]:
 def test_a_tail_without_queues_says_that_it_may_have_missed_messages(
     open_store: OpenStore, warnings: list[str]
 ) -> None:
-    store = open_store(segment_size_bytes="64K", consume_queue_enable=False)
+    store = open_store(segment_size_bytes="64K", consume_queue_enable=False, strict_tail=False)
     appended = [store.append("changes", "x" * 1000) for _ in range(200)]
     store.flush()
     store.remove_before(appended[-1].end_offset)

@@ -31,6 +31,7 @@ mod missing_parts;
 mod packs;
 mod reading;
 mod recover;
+mod removed_messages;
 mod replication;
 mod retain;
 mod saved_files;

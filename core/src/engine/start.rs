@@ -77,6 +77,7 @@ fn new_writer(recovered: &Recovered, log: Log) -> Writer {
         schedule: OnceLock::new(),
         deduplicator: Deduplicator { index: None, window_ms },
         registry: None,
+        moved_spans: Default::default(),
     }
 }
 

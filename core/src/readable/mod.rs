@@ -29,7 +29,7 @@ pub use snapshot::LogSnapshot;
 use crate::collections::Sort;
 use crate::delivery::read::{
     AnyQueues, Follower, KeyKind, QueueBatch, ReadRequest, Reading, RemoteQueues, Search, Source,
-    Tail, TailRules, TimeBoundary, WaitFuture,
+    Tail, TimeBoundary, WaitFuture,
 };
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::RecordView;
@@ -70,7 +70,7 @@ pub struct ReadableStore {
     /// `None` if `consume_queue_enable` is off.
     reading: Option<Reading>,
     written_by: WrittenBy,
-    /// The options of a reader, with which it opens the job table.
+    /// The options of a reader, with which it opens the job table, or those of a cluster.
     reader_options: Option<Arc<StoreOptions>>,
 }
 
@@ -121,10 +121,21 @@ impl ReadableStore {
     }
 
     /// For a cluster, which has no files here. Its log is always empty.
-    pub(crate) fn of_cluster(address: PathBuf, queues: Arc<dyn RemoteQueues>) -> Self {
+    pub(crate) fn of_cluster(
+        address: PathBuf,
+        queues: Arc<dyn RemoteQueues>,
+        options: Arc<StoreOptions>,
+    ) -> Self {
         let log = Arc::new(MappedFileQueue::new(Arc::new(OsDisk), 0, Vec::new()));
         let written_by = WrittenBy::Cluster(queues);
-        Self { path: address, log, local: None, reading: None, written_by, reader_options: None }
+        Self {
+            path: address,
+            log,
+            local: None,
+            reading: None,
+            written_by,
+            reader_options: Some(options),
+        }
     }
 
     /// The directory of the store, or the address of its cluster.
@@ -494,11 +505,17 @@ impl ReadableStore {
     /// Returns an iterator that reads a queue from a queue offset on and can wait for new messages.
     /// A queue without messages can be read from any queue offset on: the iterator waits for it.
     ///
-    /// If the queue has messages but ends before the offset, as after a power failure or in a
-    /// restored backup, the iterator begins at its end. The store logs a warning.
+    /// In a [`Store`](crate::Store) on a directory, it returns only durable messages, unless
+    /// `read_uncommitted` is set. It asks for their sync and waits for it, whatever its timeout is.
+    /// It fails if messages that it has not returned are gone, unless `strict_tail` is off. The
+    /// offset 0 stands for the oldest message.
+    ///
+    /// If the queue has messages but ends before the offset, as in a restored backup, the iterator
+    /// begins at its end. The store logs a warning.
     ///
     /// # Errors
     ///
+    /// - [`Status::OffsetOutOfRange`]: the offset is not 0, and messages from there on are gone.
     /// - [`Status::TopicEmpty`], [`Status::TopicTooLong`], [`Status::TopicIllegal`],
     ///   [`Status::QueueIdIllegal`]: there can be no such queue.
     /// - [`Status::Io`], [`Status::TooManyOpenFiles`]: a queue file cannot be read.
@@ -509,30 +526,11 @@ impl ReadableStore {
         from: QueueOffset,
         filter: Filter,
     ) -> Result<Tail> {
-        if let Some(queues) = self.remote() {
-            self.check().and(check_topic(topic)).and(check_queue_id(queue_id))?;
-            return Ok(Tail::new(
-                queues,
-                TailRules::default(),
-                None,
-                topic,
-                queue_id,
-                from,
-                filter,
-            ));
-        }
-        let reading = self.reading_of(topic, queue_id)?;
-        let from = reading.begin_at(topic, queue_id, from)?;
-        let queues = AnyQueues::Local(reading.clone());
-        Ok(Tail::new(
-            queues,
-            TailRules::default(),
-            self.syncing_end(),
-            topic,
-            queue_id,
-            from,
-            filter,
-        ))
+        let mut rules = self.tail_rules();
+        let from = self.begin_tail(topic, queue_id, from, &filter, &mut rules)?;
+        let local = || self.reading().cloned().map(AnyQueues::Local);
+        let queues = self.remote().map_or_else(local, Ok)?;
+        Ok(Tail::new(queues, rules, self.syncing_end(), topic, queue_id, from, filter))
     }
 
     /// Finds the newest messages of a topic that have a key. Returns at most `max_messages`, in log

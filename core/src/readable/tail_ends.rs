@@ -4,14 +4,51 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cairnlog_log::Pending;
-use cairnlog_log::internals::{DurableHere, DurableThere, FollowLog, SyncingEnd, TailLimit};
+use cairnlog_log::internals::{
+    DurableHere, DurableThere, FollowLog, SyncingEnd, TailLimit, check_queue_id, check_topic,
+};
 
 use super::{ReadableStore, WrittenBy};
 use crate::delivery::read::{QueueBatch, ReadRequest, TailRules, WaitFuture};
+use crate::filter::Filter;
 use crate::runtime::error::Result;
-use crate::types::offset::PhysicalOffset;
+use crate::types::offset::{PhysicalOffset, QueueOffset};
 
 impl ReadableStore {
+    /// The rules for a new tail of a queue.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn tail_rules(&self) -> TailRules {
+        TailRules::new(self.has_strict_tails())
+    }
+
+    pub(super) fn has_strict_tails(&self) -> bool {
+        self.options().is_none_or(|options| options.strict_tail)
+    }
+
+    /// The queue offset at which [`Self::tail`] begins. Has its errors.
+    #[doc(hidden)]
+    pub fn begin_tail(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        from: QueueOffset,
+        filter: &Filter,
+        rules: &mut TailRules,
+    ) -> Result<QueueOffset> {
+        if self.remote().is_some() {
+            self.check().and(check_topic(topic)).and(check_queue_id(queue_id))?;
+            return Ok(from);
+        }
+        if let WrittenBy::OtherProcess(follower) = &self.written_by {
+            follower.look_at_files();
+        }
+        let reading = self.reading_of(topic, queue_id)?;
+        let from = reading.begin_at(topic, queue_id, from)?;
+        let first = ReadRequest::new(topic, queue_id, from.to_i64()).max_messages(1);
+        rules.begin(reading, &first.filter(filter.clone()))
+    }
+
     /// Like [`Self::read`], for a binding that has its own tail of queues.
     #[doc(hidden)]
     pub fn read_for_tail(
@@ -20,7 +57,7 @@ impl ReadableStore {
         rules: &mut TailRules,
     ) -> Result<QueueBatch> {
         if let WrittenBy::Cluster(queues) = &self.written_by {
-            return queues.read(request);
+            return rules.read_remote(&**queues, request);
         }
         let found = rules.read(self.reading()?, self.syncing_end().as_ref(), request);
         self.or_closed(found, |batch| !batch.messages().is_empty())

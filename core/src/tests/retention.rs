@@ -530,7 +530,6 @@ fn a_scan_from_the_end_of_the_last_removed_message_has_missed_nothing() {
     for has_queues in [true, false] {
         let mut scene = scene();
         scene.options.consume_queue_enable = has_queues;
-        scene.options.strict_tail = true;
         let store = scene.open().unwrap();
         let starts = fill(&store, 7, THIRD);
         let ends: Vec<_> =

@@ -20,7 +20,9 @@ const START: PhysicalOffset = PhysicalOffset::new(0);
 /// The ways that return each message that is in the log. A cursor of Java is a scan or a tail.
 const OF_THE_LOG: [&str; 4] = ["scan", "read_log", "read_at", "message id"];
 /// The ways that return only durable messages if the writer has synchronous flush.
-const OF_CONSUMERS: [&str; 5] = ["tail of the topic", "tail of the queue", "read", "key", "time"];
+const OF_CONSUMERS: [&str; 3] = ["read", "key", "time"];
+/// In a reader, these do the same. Elsewhere they wait for the sync, unless they read uncommitted.
+const TAILS: [&str; 2] = ["tail of the topic", "tail of the queue"];
 
 /// A writer, and the other processes that read its store.
 struct Processes {
@@ -57,7 +59,11 @@ impl Processes {
 }
 
 /// The ways that find the first message of the topic "t", which has the key "k".
-fn ways_that_find(store: &ReadableStore, placed: &AppendResult) -> Vec<&'static str> {
+fn ways_that_find(
+    store: &ReadableStore,
+    placed: &AppendResult,
+    with_tails: bool,
+) -> Vec<&'static str> {
     let is_it = |found: Option<crate::MessageView>| {
         found.is_some_and(|found| found.physical_offset() == placed.physical_offset)
     };
@@ -70,19 +76,21 @@ fn ways_that_find(store: &ReadableStore, placed: &AppendResult) -> Vec<&'static 
         store.read_log(from, 1, 1).is_ok_and(|batch| first(batch.into_messages())),
         is_it(store.read_at(from).ok()),
         is_it(store.find_by_message_id("t", &placed.offset_message_id()).unwrap()),
-        is_it(store.follow("t", START, Filter::all()).unwrap().next().transpose().unwrap()),
-        is_it(store.tail("t", 0, index, Filter::all()).unwrap().next().transpose().unwrap()),
         first(store.read(&ReadRequest::new("t", 0, 0)).unwrap().into_messages()),
         first(store.query_key("t", "k", 0, i64::MAX, 1).unwrap()),
         at_time == Some(index),
+        with_tails
+            && is_it(store.follow("t", START, Filter::all()).unwrap().next().transpose().unwrap()),
+        with_tails
+            && is_it(store.tail("t", 0, index, Filter::all()).unwrap().next().transpose().unwrap()),
     ];
-    let ways = OF_THE_LOG.into_iter().chain(OF_CONSUMERS).zip(found);
+    let ways = OF_THE_LOG.into_iter().chain(OF_CONSUMERS).chain(TAILS).zip(found);
     ways.filter_map(|(way, found)| found.then_some(way)).collect()
 }
 
 #[test]
 fn all_ways_agree_before_the_sync_after_it_and_after_retention() {
-    let every_way = [&OF_THE_LOG[..], &OF_CONSUMERS].concat();
+    let every_way = [&OF_THE_LOG[..], &OF_CONSUMERS, &TAILS].concat();
     let modes = [(FlushMode::Sync, false), (FlushMode::Sync, true), (FlushMode::Async, false)];
     for ((mode, read_uncommitted), shared) in
         modes.into_iter().flat_map(|it| [(it, false), (it, true)])
@@ -109,14 +117,16 @@ fn all_ways_agree_before_the_sync_after_it_and_after_retention() {
             wait_for_queues(writer);
         }
         for (process, store) in processes.all() {
-            let expected = if waits_for_sync { &OF_THE_LOG } else { &every_way[..] };
-            assert_eq!(ways_that_find(store, &placed), expected, "{case}: {process}");
+            let with_tails = process == "reader" || read_uncommitted;
+            let mut expected = if waits_for_sync { OF_THE_LOG.to_vec() } else { every_way.clone() };
+            expected.retain(|way| with_tails || !TAILS.contains(way));
+            assert_eq!(ways_that_find(store, &placed, with_tails), expected, "{case}: {process}");
         }
         gate.open();
         writer.flush().unwrap();
         wait_for_queues(writer);
         for (process, store) in processes.all() {
-            assert_eq!(ways_that_find(store, &placed), every_way, "{case}: {process}");
+            assert_eq!(ways_that_find(store, &placed, true), every_way, "{case}: {process}");
         }
 
         let iterators = processes.all().into_iter().map(|(process, store)| {
@@ -133,13 +143,14 @@ fn all_ways_agree_before_the_sync_after_it_and_after_retention() {
         assert_eq!(writer.remove_before(kept).unwrap().files, 1);
         for (process, store, mut scan, mut of_topic, mut of_queue) in iterators {
             eventually("the file is seen to be gone", || store.min_offset() == kept);
-            assert_eq!(ways_that_find(store, &placed), [""; 0], "{case}: {process}");
-            assert_eq!(scan.next().unwrap().unwrap_err().status(), Status::OffsetOutOfRange);
+            assert_eq!(ways_that_find(store, &placed, true), [""; 0], "{case}: {process}");
+            for overtaken in [scan.next(), of_topic.next(), of_queue.next()] {
+                assert_eq!(overtaken.unwrap().unwrap_err().status(), Status::OffsetOutOfRange);
+            }
             let error = store.follow("other", missed, Filter::all()).unwrap_err();
             assert_eq!(error.status(), Status::OffsetOutOfRange, "{case}: {process}");
             let mut resumed = store.follow("t", placed.end_offset(), Filter::all()).unwrap();
-            let found = [of_topic.next(), resumed.next(), of_queue.next()];
-            assert_eq!(found.map(|it| it.unwrap().unwrap().physical_offset()), [kept; 3], "{case}");
+            assert_eq!(resumed.next().unwrap().unwrap().physical_offset(), kept, "{case}");
         }
     }
 }
@@ -152,19 +163,23 @@ fn the_tail_of_a_topic_waits_for_the_sync_also_without_queues() {
     let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
     processes.writer.append(&Message::new("t", b"x").wait_store_ok(false)).unwrap();
     std::thread::scope(|scope| {
-        for (_, store) in processes.all() {
-            let mut tail = store.follow("t", START, Filter::all()).unwrap();
-            assert!(tail.next_timeout(Duration::from_millis(5)).unwrap().is_none());
-            assert!(!store.wait_for_tail(START, Duration::ZERO).unwrap());
-            let mut wait = Box::pin(store.wait_for_tail_async(START).unwrap());
-            let mut is_over =
-                move || wait.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready();
-            assert!(!is_over());
-            scope.spawn(move || {
-                assert_eq!(tail.next_timeout(PATIENCE).unwrap().unwrap().body(), b"x");
-                eventually("the task is woken", &mut is_over);
-            });
-        }
+        let Processes { reader, writer, .. } = &processes;
+        let mut tail = reader.follow("t", START, Filter::all()).unwrap();
+        assert!(tail.next_timeout(Duration::from_millis(5)).unwrap().is_none());
+        assert!(!reader.wait_for_tail(START, Duration::ZERO).unwrap());
+        let mut wait = Box::pin(reader.wait_for_tail_async(START).unwrap());
+        let mut is_over =
+            move || wait.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready();
+        assert!(!is_over());
+        scope.spawn(move || {
+            assert_eq!(tail.next_timeout(PATIENCE).unwrap().unwrap().body(), b"x");
+            eventually("the task is woken", &mut is_over);
+        });
+        scope.spawn(move || {
+            let mut tail = writer.follow("t", START, Filter::all()).unwrap();
+            let message = tail.next_timeout(Duration::ZERO).unwrap().unwrap();
+            assert_eq!(writer.durable_offset(), message.end_offset());
+        });
         gate.open();
     });
     let mut tail = processes.writer.follow("absent", START, Filter::all()).unwrap();
@@ -216,8 +231,6 @@ fn a_tail_can_begin_at_an_end_that_is_still_in_a_buffer() {
     let end = store.append(&Message::new("t", b"old")).unwrap().end_offset();
     let mut tail = store.follow("t", end, Filter::all()).unwrap();
     store.append(&Message::new("t", b"new")).unwrap();
-    assert!(tail.next().is_none());
-    store.flush().unwrap();
     assert_eq!(tail.next().unwrap().unwrap().body(), b"new");
 }
 

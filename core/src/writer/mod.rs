@@ -20,6 +20,7 @@ mod rules;
 mod steering;
 mod unique_key;
 
+use std::ops::Range;
 use std::sync::{Arc, OnceLock, Weak};
 
 use cairnlog_log::Log;
@@ -30,6 +31,7 @@ pub(crate) use job_options::{Extras, check_message};
 pub(crate) use queues::priorities_of;
 pub(crate) use unique_key::KeyGenerator;
 
+use crate::collections::OrderedMap;
 use crate::files::clock::{Clock, ClockSteps};
 use crate::files::space::SpaceAccount;
 use crate::jobs::{Endings, Jobs};
@@ -39,6 +41,7 @@ use crate::runtime::fence::Fence;
 use crate::runtime::metrics::Recorder;
 use crate::runtime::service::Signal;
 use crate::state::Topics;
+use crate::sys::sync::Mutex;
 use crate::types::message::Message;
 use crate::types::offset::AppendResult;
 
@@ -63,6 +66,8 @@ pub(crate) struct Writer {
     pub(crate) schedule: OnceLock<Weak<dyn Schedule>>,
     /// `None` in a store without queues.
     pub(crate) registry: Option<Registry>,
+    /// For each topic and queue id, the last queue offsets that have all moved to its end.
+    pub(crate) moved_spans: Mutex<OrderedMap<(String, i32), Range<u64>>>,
 }
 
 /// The service that delivers delayed messages.

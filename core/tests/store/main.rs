@@ -64,6 +64,7 @@ mod size_limit;
 mod snooze;
 mod steering;
 mod store_basics;
+mod tails;
 mod threads;
 mod topics;
 mod transactions;

@@ -69,8 +69,8 @@ impl ReadableStore {
     ///     or after it; default None
     ///   reverse: whether the newest message comes first. Such a scan cannot wait. Without `until`,
     ///     it ends at the oldest message that the log still has; default False
-    ///   durable: whether the scan ends where the log is synced, in each flush mode. It starts no
-    ///     sync; default False
+    ///   durable: whether the scan ends where the log is synced, in each flush mode. It asks the
+    ///     writer for no sync. If no writer lives, it syncs the files itself; default False
     ///   on_damage: "fail" raises CorruptionError at a damaged record, and stays there. "skip"
     ///     continues with the next intact one, lists the range in `skipped`, and logs a warning;
     ///     default "fail"
@@ -130,16 +130,16 @@ impl ReadableStore {
 
     /// Returns an iterator over the log that waits at its end for new messages.
     ///
-    ///   from_offset: physical offset of a record; 0 for the oldest one; default None: only new
-    ///       messages
+    ///   from_offset: physical offset of a record; 0 for the oldest message, or `max_offset` for
+    ///       new ones only. Without it, the call raises InvalidArgumentError
     ///   topic: only messages of this topic, from all its queues; default None: all topics
     ///   filter: a Filter, or text with tags, such as "new || urgent"; default None: all messages
     ///   timeout: stop after this time without a message, as seconds, a timedelta or text such as
     ///     "30s"; default None:   never
     ///
-    /// Like `tail`, it returns only durable messages if the writer has `flush_mode="sync"`, unless
-    /// `read_uncommitted` is set. If retention has removed the next messages, it continues with the
-    /// first one that is there. It ends with ClosedError if the store is closed.
+    /// Like `tail`, it returns only durable messages, and raises OffsetError if messages
+    /// that it has not returned are gone. Without queues, each removed message counts as one of
+    /// these. It ends with ClosedError if the store is closed.
     #[pyo3(signature = (from_offset=None, *, topic=None, filter=None, timeout=None))]
     fn tail_log(
         slf: &Bound<'_, Self>,
@@ -151,7 +151,11 @@ impl ReadableStore {
         let store = slf.get();
         store.check_open(slf.py())?;
         let timeout = time::limit(timeout);
-        let from = blocking::run(slf.py(), || from_offset.unwrap_or_else(|| store.end().get()))?;
+        let Some(from) = from_offset else {
+            let what = "tail_log needs a from_offset: 0 for the oldest message, or max_offset for \
+                        new messages only";
+            return Err(crate::errors::invalid_argument(slf.py(), what.to_owned()));
+        };
         let filter = filter.map(|filter| read::filter(slf.py(), Some(filter))).transpose()?;
         let open = || store.opened.tail_log(topic, PhysicalOffset::new(from), filter);
         let tail = blocking::run(slf.py(), open).or_raise(slf.py())?;
@@ -194,14 +198,17 @@ impl ReadableStore {
     /// New messages of several queues can come in another order than that of the log, which
     /// `tail_log` keeps.
     ///
-    /// If retention has deleted the next messages, the iterator continues with the first one that
-    /// is there. If the queue ends before `offset`, as after a power failure or in a restored
-    /// backup, it begins at the end, and the store logs a warning.
+    /// In a `Store` on a directory, it returns only durable messages, unless `read_uncommitted` is
+    /// set. It asks for their sync and waits for it, also with a timeout of 0.
+    ///
+    /// It raises OffsetError if messages that it has not returned are gone, unless
+    /// `strict_tail` is off. If the queue ends before `offset`, as in a restored backup, it begins
+    /// at the end, and the store logs a warning.
     ///
     ///   queue_id: the queue, which need not exist yet; default None: all queues of the topic, also
     ///       those that it gets later
-    ///   offset: queue offset of the first message; 0 or more; default 0. If the topic has several
-    ///       queues, an offset needs a queue_id
+    ///   offset: queue offset of the first message; default 0: the oldest one. If the topic has
+    ///       several queues, an offset needs a queue_id
     ///   filter: a Filter, or text with tags, such as "new || urgent"; default None: all messages
     ///   timeout: stop after this time without a message, as seconds, a timedelta or text such as
     ///     "30s"; default None:   never
@@ -219,7 +226,7 @@ impl ReadableStore {
         let filter = read::filter(slf.py(), filter)?;
         let timeout = time::limit(timeout);
         let from = read::queue_offset(slf.py(), offset)?;
-        Tail::open(slf, topic, queue_id, from, filter, timeout, TailRules::default())
+        Tail::open(slf, topic, queue_id, from, filter, timeout, slf.get().opened.tail_rules())
     }
 
     /// Like `tail`, for the store's own use. It skips what retention has deleted, and asks for no

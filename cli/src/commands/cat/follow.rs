@@ -1,12 +1,13 @@
 //! Prints the messages that another process appends.
 
-use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
 use cairnlog::{PhysicalOffset, Scan, StoreOptions};
 
 use super::printer::Printer;
+use super::removed;
+use crate::arguments::Cat;
 use crate::failure::Outcome;
 use crate::open;
 use crate::snapshot::{Snapshot, Wanted};
@@ -18,10 +19,11 @@ pub(super) const SLICE: Duration = Duration::from_millis(200);
 /// Begins at the `from_offset` of the wanted messages.
 pub(super) fn run(
     printer: &mut Printer<'_>,
-    dir: &Path,
+    command: &Cat,
     options: &StoreOptions,
     mut wanted: Wanted<'_>,
 ) -> Outcome {
+    let dir = &command.dir;
     while printer.wants_more() {
         let mut scan_options = wanted.scan_options();
         scan_options.from_offset = wanted.from_offset.map(PhysicalOffset::new);
@@ -37,7 +39,9 @@ pub(super) fn run(
         if printer.wants_more() {
             check_goes_on(printer)?;
             thread::sleep(SLICE);
-            wanted.from_offset = printer.print_all(&Snapshot::open(dir, options)?, &wanted)?;
+            let log = Snapshot::open(dir, options)?;
+            removed::check_offset(command, options, &log, &mut wanted)?;
+            wanted.from_offset = printer.print_all(&log, &wanted)?;
         }
     }
     Ok(())

@@ -6,6 +6,7 @@
 mod follow;
 mod named;
 mod printer;
+mod removed;
 
 use cairnlog::{MessageView, StoreOptions};
 
@@ -26,7 +27,10 @@ pub(crate) fn run(command: &Cat, options: &StoreOptions) -> Outcome {
     if command.reverse {
         wanted.until_offset = start;
     } else {
-        wanted.from_offset = start;
+        // 0 stands for the oldest message.
+        wanted.from_offset = start.filter(|start| *start > 0);
+        removed::check_offset(command, options, &log, &mut wanted)?;
+        removed::check_queue_offset(command, options, &log, &wanted, &mut printer)?;
         if let Some(count) = command.last {
             wanted.from_offset = begin_last(&log, &wanted, count, &mut printer)?;
         }
@@ -45,7 +49,7 @@ pub(crate) fn run(command: &Cat, options: &StoreOptions) -> Outcome {
         }
         // It would keep the files that retention removes.
         drop(log);
-        follow::run(&mut printer, &command.dir, options, wanted)?;
+        follow::run(&mut printer, command, options, wanted)?;
     }
     printer.finish()
 }

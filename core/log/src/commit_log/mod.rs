@@ -96,7 +96,6 @@ pub use records::{LogItem, Records};
 pub use scan::SavePosition;
 pub use scan::{
     Deletions, Direction, Filled, FirstMessage, FollowLog, Locator, Scan, Sink, open_tail,
-    warn_of_missed,
 };
 pub(crate) use scan::{ScanContext, check_range, open_reverse, open_scan};
 pub(crate) use topics::QueueState;

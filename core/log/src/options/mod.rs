@@ -391,13 +391,16 @@ options! {
     /// or from a RocketMQ broker within 50 ms. The tail of a queue reads the queue's file, which
     /// gets a message within 20 ms.
     reader_spin_us: usize = 0, "", value::count, from 0 to 60_000_000;
-    /// Lets the tail of a topic fail with `OFFSET_OUT_OF_RANGE` if retention may have deleted
-    /// messages that it has not returned. With `false` it logs a warning, and continues.
+    /// Lets a tail fail with `OFFSET_OUT_OF_RANGE` if messages that it has not returned are gone.
+    /// With `false` it continues with the oldest one that is left.
     ///
-    /// A tail may have missed messages if retention overtakes it, or if it begins before the oldest
-    /// log file and the store has no queues. If the queues show that it has missed some, opening
-    /// the tail fails in any case. A tail that begins at 0 always opens.
-    strict_tail: bool = false, "", value::switch;
+    /// With queues, only the tail's own messages count, and not those that have moved to the end of
+    /// their queue. Without queues, each removed message counts. A tail that begins at 0 always
+    /// opens.
+    ///
+    /// With `false`, the tail of a topic logs a warning if it may have missed messages. It still
+    /// does not open at an offset after which the queues show removed messages of its topic.
+    strict_tail: bool = true, "", value::switch;
     /// How opening treats a damaged record that has good records after it. `refuse` leaves it to
     /// the read that meets it, if the log is known to be durable beyond it. Otherwise it fails with
     /// `CORRUPTION` and changes nothing. `truncate` ends the log at the first damage that opening
@@ -432,8 +435,9 @@ options! {
     /// How soon the store writes the positions of groups, and new topics, to their files.
     flush_consumer_offset_interval_ms: u64 = 5000,
         "flushConsumerOffsetInterval", value::positive_ms, from 1;
-    /// With sync flush: lets consumers and tails see messages before they are durable. In this
-    /// name, "uncommitted" means "not yet durable".
+    /// Lets tails return messages before they are durable, so that they ask for no sync. With sync
+    /// flush, consumers and reads get them, too. In this name, "uncommitted" means "not yet
+    /// durable".
     read_uncommitted: bool = false, "readUnCommitted", value::switch;
     /// The delay of each level, as numbers with `s`, `m`, `h` or `d`. The first is level 1. A
     /// change does not affect scheduled messages.

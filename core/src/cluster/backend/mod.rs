@@ -60,11 +60,15 @@ impl std::fmt::Debug for Cluster {
 
 impl Cluster {
     pub(super) fn open(address: Address, options: StoreOptions) -> Result<Self> {
+        let of_tails = Arc::new(options.clone());
         let client = Client::connect(address, options)?;
         let producer = Producer::new(&client).inspect_err(|_| client.close())?;
         let queues = Queues::new(&producer);
-        let readable =
-            ReadableStore::of_cluster(client.address.text().into(), Arc::clone(&queues) as _);
+        let readable = ReadableStore::of_cluster(
+            client.address.text().into(),
+            Arc::clone(&queues) as _,
+            of_tails,
+        );
         let offsets = Offsets { client, queues };
         Ok(Self {
             flusher: Flusher::new(&producer),

@@ -72,7 +72,7 @@ impl AsyncTail {
     ///
     /// # Errors
     ///
-    /// Those of [`crate::ReadableStore::read`].
+    /// Those of [`Tail::next_timeout`].
     pub async fn next(&mut self) -> Option<Result<MessageView>> {
         poll_fn(|context| self.poll(context)).await
     }

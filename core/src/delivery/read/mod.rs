@@ -7,7 +7,9 @@ mod gap;
 mod key;
 mod locator;
 mod lost_queues;
+mod moved_span;
 mod remote;
+mod removed;
 mod search;
 mod tail;
 mod tail_keys;
@@ -21,7 +23,9 @@ mod wait;
 pub use async_tail::AsyncTail;
 pub(crate) use key::KeyKind;
 pub use lost_queues::LostQueueWait;
+pub(crate) use moved_span::{MOVES_FILE, has_moved, newest_span, span_text};
 pub(crate) use remote::{AnyQueues, RemoteQueues};
+pub(crate) use removed::{Loss, Unread};
 pub(crate) use search::Search;
 pub use tail::Tail;
 pub use tail_rules::TailRules;
@@ -130,6 +134,9 @@ pub struct QueueBatch {
     messages: Vec<MessageView>,
     next_offset: i64,
     range: std::ops::Range<u64>,
+    /// The queue offset after the last message that the read has passed because retention has
+    /// removed it, or 0.
+    removed_end: u64,
 }
 
 impl QueueBatch {
@@ -139,7 +146,7 @@ impl QueueBatch {
         next_offset: i64,
         range: std::ops::Range<u64>,
     ) -> Self {
-        Self { outcome, messages, next_offset, range }
+        Self { outcome, messages, next_offset, range, removed_end: 0 }
     }
 
     /// The outcome, which says why there are no messages if there are none.
@@ -315,7 +322,7 @@ impl Reading {
 
     fn read_dispatched(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
         let end = |outcome, next_offset, range| {
-            Ok(QueueBatch { outcome, messages: Vec::new(), next_offset, range })
+            Ok(QueueBatch::new(outcome, Vec::new(), next_offset, range))
         };
         let offset = u64::try_from(request.offset).unwrap_or(0);
         let Some(queue) = self.queue(request.topic, request.queue_id)? else {
@@ -363,8 +370,7 @@ impl Reading {
             if will_come || count == 0 {
                 let next_offset = signed(if will_come { offset } else { next });
                 let outcome = ReadOutcome::OffsetFoundNull;
-                let messages = Vec::new();
-                return Ok(QueueBatch { outcome, messages, next_offset, range });
+                return Ok(QueueBatch::new(outcome, Vec::new(), next_offset, range));
             }
         }
         let mut batch = QueueBatch {
@@ -372,6 +378,7 @@ impl Reading {
             messages: Vec::with_capacity(request.max_messages.min(count)),
             next_offset: signed(offset),
             range,
+            removed_end: 0,
         };
         let mut filling = Filling { near: None, messages: 0, bytes: 0, next: offset };
         let mut units = units;
@@ -492,10 +499,7 @@ impl Reading {
                 return Ok(true);
             }
             filling.next = filling.next.max(unit.index_end());
-            // With `enableConsumeQueueExt`, RocketMQ stores an address here, which says nothing
-            // about the tag.
-            let is_address = unit.tags_code < i64::from(i32::MIN);
-            if !is_address && !request.filter.may_match_tags_code(unit.tags_code) {
+            if !unit.may_match(&request.filter) {
                 batch.outcome = batch.unless_found(ReadOutcome::NoMatchedMessage);
                 continue;
             }
@@ -503,6 +507,7 @@ impl Reading {
                 Ok(Some(message)) => message,
                 Ok(None) => {
                     batch.outcome = batch.unless_found(ReadOutcome::MessageWasRemoving);
+                    batch.removed_end = unit.index_end();
                     continue;
                 }
                 Err(error) if batch.messages.is_empty() => return Err(error),

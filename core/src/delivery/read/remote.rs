@@ -67,8 +67,9 @@ impl AnyQueues {
         match self {
             Self::Local(reading) => rules.read(reading, end, request),
             Self::Remote(queues) => {
-                let read =
-                    |is_listed| if is_listed { queues.read(request) } else { Ok(no_queue()) };
+                let read = |is_listed| {
+                    if is_listed { rules.read_remote(&**queues, request) } else { Ok(no_queue()) }
+                };
                 unless_closed(&**queues, queues.is_listed(request.topic).and_then(read), nothing)
             }
         }

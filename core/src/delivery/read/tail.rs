@@ -20,8 +20,7 @@ const READ_AHEAD_BYTES: usize = 4 << 20;
 /// An iterator over the messages of a queue, which can wait for new ones.
 ///
 /// At the end of the queue, `next` returns `None`. Call it again when there is more, or wait with
-/// [`Tail::next_timeout`]. If retention removed messages, the tail continues with the first one
-/// that is there.
+/// [`Tail::next_timeout`]. [`ReadableStore::tail`](crate::ReadableStore::tail) has its rules.
 #[derive(Debug)]
 pub struct Tail {
     queues: AnyQueues,
@@ -90,8 +89,11 @@ impl Tail {
     ///
     /// # Errors
     ///
-    /// Those of [`crate::ReadableStore::read`]. If files of the queue are lost, a reader fails
-    /// only when the time has run out without a writer, which builds them again.
+    /// - [`Status::OffsetOutOfRange`](crate::Status::OffsetOutOfRange): messages that the tail has
+    ///   not returned are gone.
+    /// - Those of [`Store::flush`](crate::Store::flush): the sync of the next message failed.
+    /// - Those of [`crate::ReadableStore::read`]. If files of the queue are lost, a reader fails
+    ///   only when the time has run out without a writer, which builds them again.
     pub fn next_timeout(&mut self, timeout: Duration) -> Result<Option<MessageView>> {
         let deadline = Instant::now().checked_add(timeout);
         let has_time = || deadline.is_none_or(|it| Instant::now() < it);

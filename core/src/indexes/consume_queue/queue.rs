@@ -422,14 +422,17 @@ impl ConsumeQueue {
         self.files.unit(number)
     }
 
-    /// The physical offset of the newest message that retention has removed. `None` if there is
-    /// none, or if its unit is gone, too.
-    pub(crate) fn last_removed_offset(&self) -> Result<Option<u64>> {
-        let first = self.numbers_of(self.range())?.start;
-        let last = self.files.unit_before(first)?;
-        Ok(last
-            .filter(|unit| unit.size_bytes != PLACEHOLDER_BYTES)
-            .map(|unit| unit.physical_offset))
+    /// The unit of the last message before an index, also if retention has removed that message.
+    /// `None` if there is none, or if its unit is gone, too.
+    pub(crate) fn unit_before(&self, index: u64) -> Result<Option<Unit>> {
+        let next = self.number_of(index, self.end.load(Ordering::Acquire))?;
+        for number in (self.files.first()..next).rev() {
+            match self.files.unit(number)? {
+                DecodedUnit::Filler => {}
+                found => return Ok(found.unit().filter(|it| it.size_bytes != PLACEHOLDER_BYTES)),
+            }
+        }
+        Ok(None)
     }
 
     /// The last unit. `None` also if it is a filler.
@@ -477,12 +480,16 @@ impl ConsumeQueue {
 
     /// Raises the first index to that of the first message at or above `log_min`.
     pub(crate) fn find_min(&self, log_min: u64) -> Result<()> {
+        self.min.fetch_max(self.first_kept(log_min)?, Ordering::AcqRel);
+        Ok(())
+    }
+
+    /// The index of the first message at or above `log_min`, or the end of the queue.
+    pub(crate) fn first_kept(&self, log_min: u64) -> Result<u64> {
         let end = self.end.load(Ordering::Acquire);
         let is_removed = |unit: Unit| unit.physical_offset < log_min;
         let first = self.files.first_not(end, |decoded| decoded.passes(is_removed))?;
-        let min = self.index_of(first.min(end))?;
-        self.min.fetch_max(min, Ordering::AcqRel);
-        Ok(())
+        self.index_of(first.min(end))
     }
 
     /// Raises the first index, until the store is closed.

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use crate::files::codec::{BATCH_UNIT_BYTES, MAX_INDEX, QueueKind, read_i16, read_i32, read_i64};
+use crate::filter::Filter;
 
 /// The size field of a filler unit, which takes the place of an index without a message.
 const FILLER_SIZE: u32 = i32::MAX.cast_unsigned();
@@ -77,6 +78,14 @@ impl Unit {
     /// One past the last index of the record.
     pub(crate) fn index_end(&self) -> u64 {
         self.index.saturating_add(u64::from(self.messages))
+    }
+
+    /// False if the tag of the message shows that a filter does not want it.
+    #[inline]
+    pub(crate) fn may_match(&self, filter: &Filter) -> bool {
+        // With `enableConsumeQueueExt`, RocketMQ stores an address here, which says nothing about
+        // the tag.
+        self.tags_code < i64::from(i32::MIN) || filter.may_match_tags_code(self.tags_code)
     }
 }
 

@@ -108,6 +108,15 @@ impl std::fmt::Debug for IsOver {
     }
 }
 
+/// Fails unless a tail may continue after a range of physical offsets that retention has removed.
+struct MayPassRemoved(Box<dyn Fn(Range<u64>) -> Result<()> + Send + Sync>);
+
+impl std::fmt::Debug for MayPassRemoved {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("MayPassRemoved")
+    }
+}
+
 /// An iterator over the messages of the log.
 ///
 /// At the end of the log, `next` returns `None`. Call it again when there is more, or wait with
@@ -119,8 +128,8 @@ impl std::fmt::Debug for IsOver {
 /// that the scan is reading stay readable. So they do after `close`. For later ones, the scan of a
 /// reader fails with [`Status::StoreClosed`], and that of a store ends.
 ///
-/// The iterator of `ReadableStore::follow` is a tail. It logs a
-/// warning and continues after retention, unless the option `strict_tail` is set.
+/// The iterator of `ReadableStore::follow` is a tail. It continues after retention if that has
+/// removed none of its messages.
 #[derive(Debug)]
 pub struct Scan {
     queue: Arc<MappedFileQueue>,
@@ -137,8 +146,8 @@ pub struct Scan {
     /// inside a record, and this is not damage.
     on_boundary: bool,
     follower: Option<Arc<dyn FollowLog>>,
-    /// Whether the scan continues at the beginning of the log if retention removes the next file.
-    skips_removed: bool,
+    /// `None` if the scan fails whenever retention removes the next file.
+    may_pass_removed: Option<MayPassRemoved>,
     /// Decides which records are returned. `None` for all.
     wanted: Option<Wanted>,
     hidden: Hidden,
@@ -186,13 +195,13 @@ pub(crate) fn open_scan(
     Ok(Scan::new(queue, PhysicalOffset::new(from), crc))
 }
 
-/// Begins a scan that skips what retention has removed. Unless it `is_strict`, it also skips what
-/// retention removes later.
+/// Begins a scan that skips what retention has removed. It also skips what retention removes
+/// later, unless `may_pass` fails for those physical offsets.
 pub fn open_tail(
     queue: &Arc<MappedFileQueue>,
     from: PhysicalOffset,
     crc: CrcCheck,
-    is_strict: bool,
+    may_pass: Box<dyn Fn(Range<u64>) -> Result<()> + Send + Sync>,
 ) -> Result<Scan> {
     // The end of the log can be in a buffer. The tail then waits there for the commit.
     if from.get() > queue.published() {
@@ -200,7 +209,7 @@ pub fn open_tail(
     }
     check_none_lost(queue, from.get())?;
     let from = from.max(PhysicalOffset::new(queue.min_offset()));
-    Ok(Scan { skips_removed: !is_strict, ..Scan::new(queue, from, crc) })
+    Ok(Scan { may_pass_removed: Some(MayPassRemoved(may_pass)), ..Scan::new(queue, from, crc) })
 }
 
 impl Scan {
@@ -214,7 +223,7 @@ impl Scan {
             is_over: None,
             on_boundary: false,
             follower: None,
-            skips_removed: false,
+            may_pass_removed: None,
             wanted: None,
             hidden: Hidden::default(),
             deletions: None,
@@ -485,22 +494,15 @@ impl Scan {
         };
         if self.queue.after_last_removed(at) != Some(first) {
             check_none_lost(&self.queue, at)?;
-            if !self.skips_removed {
+            let Some(MayPassRemoved(may_pass)) = &self.may_pass_removed else {
                 return Err(was_removed(at, first));
-            }
-            warn_of_missed(at, first);
+            };
+            may_pass(at..first)?;
         }
         self.cursor.move_to(first);
         self.on_boundary = true;
         Ok(true)
     }
-}
-
-/// Logs that a tail continues at `first`, because retention has removed the log from `at` on.
-pub fn warn_of_missed(at: u64, first: u64) {
-    let what = "retention has removed a part of the log that the tail has not read, so it may have \
-                missed messages; with the option strict_tail, it fails instead";
-    tracing::warn!(from = at, to = first, "{what}");
 }
 
 fn has_passed(deadline: Option<Instant>) -> bool {

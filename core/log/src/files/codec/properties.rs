@@ -122,6 +122,9 @@ pub const PROPERTY_STORED: &str = "CAIRN_STORED_MS";
 /// The property of a copy that retention has appended, with the queue offset that the message first
 /// had in its topic.
 pub const PROPERTY_FIRST_OFFSET: &str = "CAIRN_FIRST_OFFSET";
+/// The property of a copy at the end of its own queue, with the queue offsets up to its original
+/// that have all moved there: the first one, `-`, and the one after the last.
+pub const PROPERTY_MOVED_SPAN: &str = "CAIRN_MOVED_SPAN";
 /// The property of a copy that counts only if the record at this physical offset is consumed.
 pub const PROPERTY_REPLACES: &str = "CAIRN_REPLACES";
 /// Takes the place of [`PROPERTY_EXPIRES`] in the copies of a job that their group got before that

@@ -85,6 +85,9 @@ fn is_foreign_value(name: &str, value: &str) -> bool {
         | properties::PROPERTY_SNOOZES
         | properties::PROPERTY_TOPIC_PRIORITIES
         | properties::PROPERTY_TTL_END => !is_number(value),
+        properties::PROPERTY_MOVED_SPAN => {
+            !value.split_once('-').is_some_and(|(start, end)| is_number(start) && is_number(end))
+        }
         properties::PROPERTY_UNIQUE => {
             !value.split_once('+').is_some_and(|(time, span)| is_number(time) && is_number(span))
         }

@@ -141,7 +141,7 @@ fn no_jump_passes_a_removed_file() {
     let parts = Parts::new(vec![rare[0].clone(), rare[11].clone()]);
     let mut forwards = scan_of_rare(&log, &ScanOptions::new(), &parts);
     let mut backwards = scan_of_rare(&log, &reversed().until(at(rare[1].start)), &parts);
-    let tail = open_tail(log.files(), at(0), CrcCheck::Verify, false).unwrap();
+    let tail = open_tail(log.files(), at(0), CrcCheck::Verify, Box::new(|_| Ok(()))).unwrap();
     let mut tail = tail.select(Some("rare"), Filter::all()).locating(Box::new(parts));
     for scan in [&mut forwards, &mut backwards, &mut tail] {
         scan.next().unwrap().unwrap();

@@ -4,6 +4,7 @@ mod batches;
 mod durable;
 mod jumps;
 mod model;
+mod own_sync;
 mod reverse;
 mod times;
 

@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
+use crate::delivery::read::{MOVES_FILE as FILE, has_moved};
 use crate::files::config;
 use crate::indexes::consume_queue::ConsumeQueues;
 use crate::runtime::error::Result;
 use crate::sys::disk::Disk;
-use crate::types::names::CONFIG_DIRECTORY;
 
-const FILE: &str = "retention.json";
 const MOVED_BEFORE: &str = "movedBefore";
 const COPIES_FROM: &str = "copiesFrom";
 
@@ -43,7 +42,7 @@ impl Bookmark {
 
     /// Whether a store has ever moved a message.
     pub(crate) fn exists(store_path: &Path) -> bool {
-        store_path.join(CONFIG_DIRECTORY).join(FILE).exists()
+        has_moved(store_path)
     }
 
     /// The bookmark that covers this move and another one.

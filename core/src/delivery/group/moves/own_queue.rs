@@ -1,17 +1,20 @@
 //! Appends a message again to its own queue, with its id and the time of its first record.
 
+use std::ops::Range;
+
 use cairnlog_log::MessageView;
 use cairnlog_log::internals::{Finish, Limits, RecordWriter};
 
 use crate::delivery::group::rules::record::{
     first_id, first_queue_offset, first_stored_ms, ttl_end,
 };
+use crate::delivery::read::{newest_span, span_text};
 use crate::files::clock::HeldClock;
 use crate::files::codec::batch::encode_as_only_item;
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
-    PROPERTY_EXPIRES, PROPERTY_FIRST_OFFSET, PROPERTY_JOB, PROPERTY_MOVED, PROPERTY_STORED,
-    with_values,
+    PROPERTY_EXPIRES, PROPERTY_FIRST_OFFSET, PROPERTY_JOB, PROPERTY_MOVED, PROPERTY_MOVED_SPAN,
+    PROPERTY_STORED, with_values,
 };
 use crate::files::codec::record::{NewRecord, RecordFields, sys_flag};
 use crate::files::codec::{PropertyIter, QueueKind};
@@ -31,7 +34,25 @@ pub(crate) fn append_to_own_queue(
     clock: &HeldClock<'_>,
     message: &MessageView,
 ) -> Result<AppendResult> {
-    append_copy(writer, clock, message, &message.topic(), message.queue_id())
+    let (topic, queue_id) = (message.topic(), message.queue_id());
+    let first = message.queue_offset().get();
+    let before = last_span(writer, &topic, queue_id)?;
+    let start = if before.end == first { before.start } else { first };
+    let span = start..first + u64::from(message.record().message_count_in(&topic));
+    let appended = append_copy(writer, clock, message, &topic, queue_id, Some(&span))?;
+    writer.moved_spans.lock().insert((topic.into_owned(), queue_id), span);
+    Ok(appended)
+}
+
+/// The span in the last copy of a queue. For the first move after an opening, the log has it.
+fn last_span(writer: &Writer, topic: &str, queue_id: i32) -> Result<Range<u64>> {
+    if let Some(span) = writer.moved_spans.lock().get(&(topic.to_owned(), queue_id)) {
+        return Ok(span.clone());
+    }
+    let queue = writer.jobs()?.parts.queues.find(topic, queue_id);
+    // A queue that still has its first entry has never moved one.
+    let queue = queue.filter(|queue| queue.range().start > 0);
+    queue.map_or(Ok(0..0), |queue| newest_span(writer.log.files(), &queue))
 }
 
 /// Like [`append_to_own_queue`], for a job that has gone from this queue to a retry topic. The
@@ -43,7 +64,7 @@ pub(crate) fn return_to_topic(
     topic: &str,
     queue_id: i32,
 ) -> Result<AppendResult> {
-    append_copy(writer, clock, job, topic, queue_id)
+    append_copy(writer, clock, job, topic, queue_id, None)
 }
 
 fn append_copy(
@@ -52,6 +73,7 @@ fn append_copy(
     message: &MessageView,
     topic: &str,
     queue_id: i32,
+    span: Option<&Range<u64>>,
 ) -> Result<AppendResult> {
     let record = message.record();
     let offset = message.physical_offset();
@@ -65,6 +87,7 @@ fn append_copy(
         (PROPERTY_STORED, first_stored_ms(message).saturating_add(set_by_ms.max(0)).to_string()),
         (PROPERTY_FIRST_OFFSET, first_queue_offset(message).unwrap_or(NO_OFFSET).to_string()),
     ];
+    added.extend(span.map(|span| (PROPERTY_MOVED_SPAN, span_text(span))));
     let mut left_out: &[&str] = &[];
     let mut reconsume_times = record.reconsume_times();
     if record.topic() != topic {

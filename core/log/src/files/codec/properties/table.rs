@@ -127,6 +127,7 @@ const TABLE: &[(&str, &[Handling])] = &[
     // Messages that retention has moved.
     (name::PROPERTY_MOVED, &[NotAppended, NotRetried]),
     (name::PROPERTY_FIRST_OFFSET, &[NotAppended, NotRetried]),
+    (name::PROPERTY_MOVED_SPAN, &[NotAppended, NotRetried]),
     (name::PROPERTY_REPLACES, &[NotAppended, NotRetried, NotReturned]),
     (name::PROPERTY_DELIVERED, &[NotRetried, NotReturned, ComparedInSeries]),
     (name::PROPERTY_STORED, &[ComparedInSeries]),

@@ -11,8 +11,9 @@ import java.util.stream.Stream;
  * close it.
  *
  * <p>In a {@code for} loop it ends at the last message. Later loops continue with new messages.
- * {@link #next(Duration)} waits for new messages instead. Messages that retention has deleted are
- * skipped. Messages that you have read stay valid.
+ * {@link #next(Duration)} waits for new messages instead. If messages that it has not returned are
+ * gone, it throws a {@link CairnException} with {@link Status#OFFSET_OUT_OF_RANGE}, unless {@link
+ * StoreOptions.Builder#strictTail} is off. Messages that you have read stay valid.
  *
  * <p>Close it when you are done. Until then its files stay mapped, and deleted log files keep their
  * disk space.
@@ -77,7 +78,7 @@ public final class MessageTail extends NativeHandle
   /**
    * Returns the next message. Waits for it if there is none yet.
    *
-   * @param limit the longest time to wait; zero does not wait
+   * @param limit the longest time to wait for an append; the wait for its sync has no limit
    * @return the message; empty if the time ran out
    * @throws CorruptionException if the queue points to something that is not its message
    */

@@ -189,17 +189,16 @@ public abstract class ReadableStore extends NativeHandle {
    * Returns an iterator over a topic with all its queues. The messages come in the order in which
    * they got to their queues.
    *
-   * <p>Like the tail of a queue, it returns only durable messages if the writer has {@link
-   * FlushMode#SYNC}, unless {@code readUncommitted} is set. If retention has removed the next
-   * messages, it continues with the first one that is there.
+   * <p>Like {@linkplain #tail the tail of a queue}, it returns only durable messages, and fails if
+   * messages that it has not returned are gone. Without queues, each removed message counts as one
+   * of these.
    *
    * @param physicalOffset where to begin: {@link MessageTail#offset} of an earlier iterator, {@link
    *     #maxOffset()} for new messages only, or 0 for the oldest message
    * @return the iterator, for one thread, which must close it
    * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} if the offset is negative or after
-   *     the end of the log, or if it is not 0 and the queues show that retention has already
-   *     removed messages of the topic after it; another status if the name of the topic is not
-   *     allowed
+   *     the end of the log, or if it is not 0 and messages of the tail after it are gone;
+   *     another status if the name of the topic is not allowed
    */
   public final MessageTail follow(String topic, long physicalOffset, Filter filter) {
     return openTail(topic, Message.ANY_QUEUE, physicalOffset, filter);
@@ -226,15 +225,20 @@ public abstract class ReadableStore extends NativeHandle {
   /**
    * Returns an iterator over the messages of a queue, from a queue offset on.
    *
-   * <p>If the queue ends before this offset, as after a power failure or in a restored backup, the
-   * tail begins at the end, and the store logs a warning.
+   * <p>Unless the store is a reader or a cluster, the tail returns only durable messages. It asks
+   * for their sync and waits for it, also with a limit of zero. {@link
+   * StoreOptions.Builder#readUncommitted} turns that off.
+   *
+   * <p>If the queue ends before this offset, as in a restored backup, the tail begins at the end,
+   * and the store logs a warning.
    *
    * @param queueId the queue of the topic, which need not exist yet
-   * @param offset the queue offset of the first message, at least 0
+   * @param offset the queue offset of the first message; 0 for the oldest one
    * @return the iterator, for one thread, which must close it
-   * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} for a negative queue offset; {@link
-   *     Status#INVALID_ARGUMENT} in a store without queues; another status if the name of the topic
-   *     or the number of the queue is not allowed
+   * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} for a negative queue offset, or if it
+   *     is not 0 and messages from there on are gone; {@link Status#INVALID_ARGUMENT} in a store
+   *     without queues; another status if the name of the topic or the number of the queue is not
+   *     allowed
    */
   public final MessageTail tail(String topic, int queueId, long offset, Filter filter) {
     return openTail(topic, queueId, offset, filter);

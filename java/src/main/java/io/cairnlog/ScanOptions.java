@@ -139,8 +139,8 @@ public final class ScanOptions {
   }
 
   /**
-   * Sets whether the scan ends where the log is synced, in each flush mode. It starts no sync. The
-   * default is false.
+   * Sets whether the scan ends where the log is synced, in each flush mode. It asks the writer for
+   * no sync. If no writer lives, it syncs the files itself. The default is false.
    */
   public ScanOptions durable(boolean isDurable) {
     return with(changed -> changed.durable = isDurable);

@@ -433,9 +433,8 @@ public final class StoreOptions {
     }
 
     /**
-     * Lets the tail of a topic fail with {@code OFFSET_OUT_OF_RANGE} if retention may have deleted
-     * messages that it has not returned. With {@code false} it logs a warning, and continues.
-     * Default false.
+     * Lets a tail fail with {@code OFFSET_OUT_OF_RANGE} if messages that it has not returned are
+     * gone. With {@code false} it continues with the oldest one that is left. Default true.
      */
     public Builder strictTail(boolean value) {
       return set("strict_tail", value);
@@ -524,8 +523,9 @@ public final class StoreOptions {
     }
 
     /**
-     * With sync flush: lets consumers and tails see messages before they are durable. In this name,
-     * "uncommitted" means "not yet durable". Default false.
+     * Lets tails return messages before they are durable, so that they ask for no sync. With sync
+     * flush, consumers and reads get them, too. In this name, "uncommitted" means "not yet
+     * durable". Default false.
      */
     public Builder readUncommitted(boolean value) {
       return set("read_uncommitted", value);
