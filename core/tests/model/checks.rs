@@ -175,10 +175,16 @@ impl Pair {
 
     pub(crate) fn tail(&self, queue: Queue, from: usize, wanted: Wanted) {
         let name = queue.full_name();
-        let from = from as u64 % (self.model.range(&name, self.limit()).end + 1);
-        let filter = wanted.filter();
-        let mut tail = self.store.tail(&name.0, name.1, QueueOffset::new(from), filter).unwrap();
-        let records = self.model.of_queue(&name, self.limit());
+        let range = self.model.range(&name, self.limit());
+        let from = from as u64 % (range.end + 1);
+        let tail = self.store.tail(&name.0, name.1, QueueOffset::new(from), wanted.filter());
+        // With a filter, the removed messages may all be unwanted.
+        if (1..range.start).contains(&from) && (tail.is_err() || wanted.filter().is_all()) {
+            return assert_eq!(tail.unwrap_err().status(), cairnlog::Status::OffsetOutOfRange);
+        }
+        let mut tail = tail.unwrap();
+        // A tail also finds the messages in a buffer, because it asks for their sync.
+        let records = self.model.of_queue(&name, u64::MAX);
         let records: Vec<_> =
             records.filter(|record| record.next() > from && wanted.wants(record)).collect();
         for (number, record) in records.iter().enumerate() {

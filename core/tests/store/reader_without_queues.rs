@@ -99,7 +99,9 @@ fn calls_by_log_work_after_a_removal() {
     assert_eq!(store.remove_before(kept).unwrap().files, 1);
     let reader = open_reader(directory.path());
     assert_calls_by_log_find_the_order(&reader);
-    assert_eq!(reader.follow("orders", removed, Filter::all()).unwrap().count(), 1);
+    let error = reader.follow("orders", removed, Filter::all()).unwrap_err();
+    assert_eq!(error.status(), Status::OffsetOutOfRange);
+    assert_eq!(reader.follow("orders", kept, Filter::all()).unwrap().count(), 1);
 }
 
 #[test]

@@ -214,12 +214,13 @@ static void retention_leaves_what_was_read() {
     expect(of_log, 2, in_one_file, 1);
     next_fails(of_log, 0, CAIRN_STATUS_OFFSET_OUT_OF_RANGE);
     CHECK_FAILS(CAIRN_STATUS_OFFSET_OUT_OF_RANGE, cairn_cursor_open(store, ends[0], &late, &error));
-    continuing[OF_LOG] = open_cursor(store, OF_LOG, 0, nullptr);
-    for (size_t index = 0; index < KINDS; index++) {
-        expect(continuing[index], in_two_files, MESSAGES, 1);
-        cairn_cursor_free(continuing[index]);
+    for (kind of = OF_LOG; of < KINDS; of++) {
+        next_fails(continuing[of], 0, CAIRN_STATUS_OFFSET_OUT_OF_RANGE);
+        cairn_cursor_free(continuing[of]);
+        cairn_cursor *from_oldest = open_cursor(store, of, 0, nullptr);
+        expect(from_oldest, in_two_files, MESSAGES, 1);
+        cairn_cursor_free(from_oldest);
     }
-    cairn_cursor_free(of_log);
     close_store(store);
 }
 

@@ -57,12 +57,15 @@ impl SyncingEnd {
         self.log.begin_sync_for_tails()
     }
 
-    /// Whether the writer keeps messages out of their queues until a sync that has not ended yet.
+    /// Whether the queues lack messages that a sync would bring: they get only durable ones, or the
+    /// messages are still in a buffer.
     pub fn holds_messages_back(&self) -> bool {
         match &self.log.written_by {
             WrittenBy::ThisProcess(appender) => {
-                appender.options.reads_only_durable()
-                    && appender.commit_log.files().unsynced_bytes() > 0
+                let log = appender.commit_log.files();
+                let takes_durable = appender.options.reads_only_durable();
+                let in_queues = if takes_durable { log.durable() } else { log.committed() };
+                in_queues.get() < log.published()
             }
             WrittenBy::OtherProcess(follower) => {
                 follower.look();

@@ -66,11 +66,16 @@ impl TailRules {
             self.log_at_opening = Some(reading.log.min_offset()..reading.log.published());
         }
         // The first read of the tail reports any other failure, or waits for its end.
-        let Ok(batch) = reading.read(request) else { return Ok(from) };
+        let before_all = reading.read(&ReadRequest::new(request.topic, request.queue_id, -1));
+        let first = before_all.ok().filter(|batch| batch.outcome == ReadOutcome::OffsetTooSmall);
+        let Some(first) = first.map(|batch| batch.min_offset()).filter(|first| *first > from)
+        else {
+            return Ok(from);
+        };
         if request.offset == 0 {
-            let is_later = batch.outcome == ReadOutcome::OffsetTooSmall;
-            return Ok(if is_later { batch.min_offset() } else { from });
+            return Ok(first);
         }
+        let Ok(batch) = reading.read(request) else { return Ok(from) };
         match self.check_none_gone(reading, request, &batch) {
             Err(error) if error.status() == Status::OffsetOutOfRange => Err(error),
             _ => Ok(from),
