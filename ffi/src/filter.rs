@@ -55,9 +55,9 @@ pub unsafe extern "C" fn cairn_filter_from_tags(
 /// Gives `CAIRN_STATUS_FILTER_ILLEGAL` if the condition is wrong, longer than 64 KiB, or not UTF-8.
 /// `cairn_error_offset` then gives the position of the fault, in bytes.
 ///
-/// No comparison is true for a missing property, not even `price <> 5`. `price > 4` finds only
-/// whole numbers, and `price > 4.0` also finds `5.0`. Write parentheses after `NOT`, because `NOT
-/// price = 5` means `(NOT price) = 5`.
+/// No comparison is true for a missing property, not even `price <> 5`. Numbers are compared by
+/// their value, so `price < 15` finds `9.99`. Write parentheses after `NOT`, because
+/// `NOT price = 5` means `(NOT price) = 5`.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_filter_from_sql(

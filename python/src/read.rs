@@ -62,8 +62,8 @@ impl Filter {
     /// TAGS and KEYS are properties, too. A comparison is not true if the property is missing, or
     /// if it is text where a number is needed.
     ///
-    /// `price > 4` finds only whole numbers, not "5.0", and `price > 4.0` finds both. Write
-    /// parentheses after NOT, because `NOT price = 5` means `(NOT price) = 5`.
+    /// Numbers are compared by their value, so `price < 15` finds "9.99". Write parentheses
+    /// after NOT, because `NOT price = 5` means `(NOT price) = 5`.
     ///
     /// Raises FilterError if the expression is malformed or longer than 64 KiB. The `offset` of the
     /// error is the position of the fault in the expression.

@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
+use super::number::Number;
 use crate::files::codec::PropertyIter;
 
 /// A part of a condition. A chain of AND or OR is one node, so that a long chain is not nested
@@ -14,10 +15,7 @@ use crate::files::codec::PropertyIter;
 pub(super) enum Node {
     Property(Box<str>),
     Text(Box<str>),
-    /// An integer of at most 32 bits. A property that is compared with it must fit 32 bits, too.
-    Int(i32),
-    Long(i64),
-    Double(f64),
+    Number(Number),
     Bool(bool),
     Null,
     Negative(Box<Node>),
@@ -73,9 +71,7 @@ enum Value<'v> {
     /// Unknown.
     Null,
     Bool(bool),
-    Int(i32),
-    Long(i64),
-    Double(f64),
+    Number(Number),
     Text(Cow<'v, str>),
 }
 
@@ -87,15 +83,7 @@ impl Node {
 
     /// Whether this has the form of a condition, and not only of a value.
     pub(super) fn is_condition(&self) -> bool {
-        !matches!(
-            self,
-            Node::Property(_)
-                | Node::Text(_)
-                | Node::Int(_)
-                | Node::Long(_)
-                | Node::Double(_)
-                | Node::Negative(_)
-        )
+        !matches!(self, Node::Property(_) | Node::Text(_) | Node::Number(_) | Node::Negative(_))
     }
 
     /// Whether any part of this is a comparison.
@@ -120,7 +108,7 @@ impl Node {
 
     /// Whether this is a number that is written in the expression itself, without a sign before it.
     pub(super) fn is_number(&self) -> bool {
-        matches!(self, Node::Int(_) | Node::Long(_) | Node::Double(_))
+        matches!(self, Node::Number(_))
     }
 
     /// The result of the condition for a message. `None` if it is unknown.
@@ -135,9 +123,7 @@ impl Node {
         let truth = match self {
             Node::Property(name) => return Ok(property(name, properties)),
             Node::Text(text) => return Ok(Value::Text(Cow::Borrowed(text))),
-            Node::Int(number) => return Ok(Value::Int(*number)),
-            Node::Long(number) => return Ok(Value::Long(*number)),
-            Node::Double(number) => return Ok(Value::Double(*number)),
+            Node::Number(number) => return Ok(Value::Number(*number)),
             Node::Negative(node) => return Ok(node.value(properties)?.negative()),
             Node::Null => None,
             Node::Bool(truth) => Some(*truth),
@@ -244,9 +230,7 @@ impl Order {
         }
         let ordering = match (left, &right.value(properties)?) {
             (_, Value::Null) => return Ok(None),
-            (Value::Text(left), Value::Text(right)) => {
-                Some(compare_doubles(double(left)?, double(right)?))
-            }
+            (Value::Text(left), Value::Text(right)) => Some(number(left)?.compare(number(right)?)),
             (left, right) => compare(left, right)?,
         };
         Ok(Some(ordering.is_some_and(|ordering| match self {
@@ -271,9 +255,7 @@ impl MatchAt {
 impl Value<'_> {
     fn negative(self) -> Self {
         match self {
-            Value::Int(number) => Value::Int(number.wrapping_neg()),
-            Value::Long(number) => Value::Long(number.wrapping_neg()),
-            Value::Double(number) => Value::Double(-number),
+            Value::Number(number) => Value::Number(-number),
             Value::Null | Value::Bool(_) | Value::Text(_) => Value::Null,
         }
     }
@@ -281,76 +263,27 @@ impl Value<'_> {
 
 /// Whether the bounds of BETWEEN are in order. True if one of them is not a plain number.
 pub(super) fn bounds_ascend(low: &Node, high: &Node) -> bool {
-    let constant = |node: &Node| match node {
-        Node::Int(number) => Value::Int(*number),
-        Node::Long(number) => Value::Long(*number),
-        Node::Double(number) => Value::Double(*number),
-        _ => Value::Null,
-    };
-    let ordering = compare(&constant(low), &constant(high));
-    !matches!(ordering, Ok(Some(Ordering::Greater)))
+    !matches!((low, high), (Node::Number(low), Node::Number(high)) if low.compare(*high).is_gt())
 }
 
 /// Compares two known values. Text is first converted to the type of the other value. `None` for a
 /// number and a truth value, which are never equal.
-#[expect(clippy::cast_precision_loss, reason = "a 64-bit integer meets a double as a double")]
 fn compare(left: &Value<'_>, right: &Value<'_>) -> Evaluated<Option<Ordering>> {
-    use Value::{Bool, Double, Int, Long, Text};
+    use Value::{Bool, Number, Text};
     let ordering = match (left, right) {
         (Text(left), Text(right)) => left.cmp(right),
-        (Text(left), Int(right)) => int(left)?.cmp(right),
-        (Text(left), Long(right)) => long(left)?.cmp(right),
-        (Text(left), Double(right)) => compare_doubles(double(left)?, *right),
+        (Text(left), Number(right)) => number(left)?.compare(*right),
         (Text(left), Bool(right)) => left.eq_ignore_ascii_case("true").cmp(right),
-        (Int(left), Text(right)) => left.cmp(&int(right)?),
-        (Long(left), Text(right)) => left.cmp(&long(right)?),
-        (Double(left), Text(right)) => compare_doubles(*left, double(right)?),
+        (Number(left), Text(right)) => left.compare(number(right)?),
         // RocketMQ reads text as a truth value only on the left.
         (Bool(_), Text(_)) => return Err(Incomparable),
         (Bool(left), Bool(right)) => left.cmp(right),
-        (Int(left), Int(right)) => left.cmp(right),
-        (Int(left), Long(right)) => i64::from(*left).cmp(right),
-        (Long(left), Int(right)) => left.cmp(&i64::from(*right)),
-        (Long(left), Long(right)) => left.cmp(right),
-        (Int(left), Double(right)) => compare_doubles(f64::from(*left), *right),
-        (Double(left), Int(right)) => compare_doubles(*left, f64::from(*right)),
-        (Long(left), Double(right)) => compare_doubles(*left as f64, *right),
-        (Double(left), Long(right)) => compare_doubles(*left, *right as f64),
-        (Double(left), Double(right)) => compare_doubles(*left, *right),
+        (Number(left), Number(right)) => left.compare(*right),
         (Value::Null, _) | (_, Value::Null) | (Bool(_), _) | (_, Bool(_)) => return Ok(None),
     };
     Ok(Some(ordering))
 }
 
-/// Compares as Java does: -0.0 is less than 0.0, all NaNs are equal, and NaN is greater than
-/// infinity.
-fn compare_doubles(left: f64, right: f64) -> Ordering {
-    let one_nan = |number: f64| if number.is_nan() { f64::NAN.abs() } else { number };
-    one_nan(left).total_cmp(&one_nan(right))
-}
-
-fn int(text: &str) -> Evaluated<i32> {
-    text.parse().map_err(|_| Incomparable)
-}
-
-fn long(text: &str) -> Evaluated<i64> {
-    text.parse().map_err(|_| Incomparable)
-}
-
-/// Parses as Java's `Double.valueOf` does. It ignores white space around the number, and one of
-/// `fFdD` at the end. The only words that it knows are `NaN` and `Infinity`.
-fn double(text: &str) -> Evaluated<f64> {
-    let text = text.trim_matches(|character| character <= ' ');
-    let unsigned = text.trim_prefix(['+', '-']);
-    let number = if matches!(unsigned, "NaN" | "Infinity") {
-        text
-    } else {
-        let number = text.trim_suffix(['f', 'F', 'd', 'D']);
-        let plain = |byte: u8| byte.is_ascii_digit() || b".eE+-".contains(&byte);
-        if !number.bytes().all(plain) {
-            return Err(Incomparable);
-        }
-        number
-    };
-    number.parse().map_err(|_| Incomparable)
+fn number(text: &str) -> Evaluated<Number> {
+    Number::parse(text).ok_or(Incomparable)
 }

@@ -6,6 +6,7 @@
 
 mod evaluate;
 mod lexer;
+mod number;
 mod parser;
 mod plain;
 mod select;
@@ -129,25 +130,26 @@ impl Filter {
     ///
     /// **Types.** The values of properties are text. The comparison decides how to read them:
     ///
-    /// - with an integer: as an integer, of 32 bits if the number in the expression fits, else of
-    ///   64;
-    /// - with a decimal number, or by order with another property: as a double;
+    /// - with a number, or by order with another property: as a number. Only its value counts, so
+    ///   `a < 15` matches `9.99`, and `a = 5` matches `5.0`. Whole numbers of up to 38 digits are
+    ///   compared exactly, and others as doubles;
     /// - with TRUE or FALSE: as a truth value.
     ///
     /// If a value cannot be read so, the filter leaves the message out, whatever the rest of the
-    /// condition says. For example, `a > 4` does so if `a` is `5.0` or `five`. The part after a
-    /// true side of `OR`, or after a false side of `AND`, is not evaluated.
+    /// condition says. For example, `a > 4` does so if `a` is `five`. The part after a true side
+    /// of `OR`, or after a false side of `AND`, is not evaluated.
     ///
-    /// **Differences from RocketMQ.** Text after a complete condition is an error; RocketMQ
-    /// ignores it. An expression has at most 64 KiB, and its parts can be nested 64 deep. Property
-    /// values in hexadecimal floating point, or with digits other than 0 to 9, are not numbers.
+    /// **Differences from RocketMQ.** RocketMQ compares an integer only with integers of its size.
+    /// Text after a complete condition is an error; RocketMQ ignores it. An expression has at most
+    /// 64 KiB, and its parts can be nested 64 deep. Property values such as `NaN`, `5d` or `0x1p3`,
+    /// or with digits other than 0 to 9, are not numbers.
     ///
     /// # Errors
     ///
     /// - [`Status::FilterIllegal`]: the expression is malformed or exceeds a limit; it orders by
     ///   something that is not a number, or compares with NULL; an integer has more than 64 bits; a
-    ///   decimal number is zero or infinite as a double; or the bounds of BETWEEN are in the wrong
-    ///   order. The error has the position, in bytes from the start.
+    ///   decimal number is too small or too large for a double; or the bounds of BETWEEN are in the
+    ///   wrong order. The error has the position, in bytes from the start.
     pub fn sql(expression: &str) -> Result<Self> {
         check_length(expression)?;
         let node = parser::parse(expression)?;

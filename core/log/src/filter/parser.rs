@@ -12,8 +12,9 @@
 
 use super::evaluate::{Form, MatchAt, Node, Order, bounds_ascend};
 use super::lexer::{Kind, Lexer, Token, refusal};
+use super::number::Number;
 use crate::collections::Sort;
-use crate::runtime::error::{Error, Result};
+use crate::runtime::error::Result;
 
 /// The deepest nesting of parentheses, signs, NOT and chained operators. It limits the stack that
 /// parsing and evaluation need.
@@ -317,23 +318,19 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// An integer. It has 32 bits if it fits, because its size decides which property values can be
-/// compared with it.
 fn integer(token: &Token<'_>) -> Result<Node> {
-    let digits = token.text.trim_end_matches(['l', 'L']);
-    if let Ok(number) = digits.parse() {
-        return Ok(Node::Int(number));
-    }
     let refused = |_| refusal(token.at, "an integer of at most 9223372036854775807", token.text);
-    digits.parse().map(Node::Long).map_err(refused)
+    let number: i64 = token.text.trim_end_matches(['l', 'L']).parse().map_err(refused)?;
+    Ok(Node::Number(Number::Whole(number.into())))
 }
 
-/// A decimal number. RocketMQ refuses zero, and so does this.
 fn decimal(token: &Token<'_>) -> Result<Node> {
-    let refused = || -> Error { token.refuse("a decimal number above 0 and within a double") };
-    let number: f64 = token.text.parse().map_err(|_| refused())?;
-    if number > 0.0 && number.is_finite() {
-        return Ok(Node::Double(number));
-    }
-    Err(refused())
+    let mut digits = token.text.bytes().take_while(|byte| !b"eE".contains(byte));
+    let is_zero = digits.all(|byte| b"0.".contains(&byte));
+    let fits = |number: &Number| match number {
+        Number::Whole(_) => true,
+        Number::Double(number) => number.is_finite() && (*number > 0.0 || is_zero),
+    };
+    let number = Number::parse(token.text).filter(fits);
+    number.map(Node::Number).ok_or_else(|| token.refuse("a decimal number within a double"))
 }

@@ -4,6 +4,7 @@ use proptest::num::f64;
 use proptest::prelude::*;
 
 use super::evaluate::{Form, MatchAt, Order};
+use super::number::Number;
 use super::parser::MAX_DEPTH;
 use super::*;
 use crate::files::codec::{PropertyIter, java_hash};
@@ -37,10 +38,71 @@ fn letter(node: &Node, properties: &[u8]) -> char {
     letter
 }
 
+/// RocketMQ refuses such a number.
+fn has_decimal_zero(expression: &str) -> bool {
+    let mut words = expression.split(|it: char| !it.is_ascii_alphanumeric() && it != '.');
+    words.any(|word| word.contains(['.', 'E', 'e']) && word.parse() == Ok(0.0))
+}
+
+/// Whether RocketMQ may have got its answer because it does not compare numbers by their value.
+fn may_differ(expression: &str, properties: &serde_json::Value, stock: char) -> bool {
+    let values = properties.as_object().unwrap().values().map(|value| value.as_str().unwrap());
+    let mut texts = values.chain(expression.split('\'').skip(1).step_by(2));
+    let is_no_int = |text: &str| text.parse::<i32>().is_err() && Number::parse(text).is_some();
+    let is_special = |text: &str| ["NaN", "-0.0", ".1d", "9007199254740993"].contains(&text);
+    expression.contains("9007199254740993")
+        || texts.any(|text| stock == 'E' && is_no_int(text) || is_special(text))
+}
+
+#[test]
+fn numbers_are_compared_by_their_value() {
+    let ascending: [&[&str]; 13] = [
+        &["-3000000000", "-3e9"],
+        &["-0.5", "-.50"],
+        &["0", "0.0", "-0.0", "0E0"],
+        &["0.1", "1e-1"],
+        &["9", "9.0", "9.", "+9"],
+        &["9.99"],
+        &["15", "1.5E1"],
+        &["2147483648"],
+        &["9007199254740992", "9007199254740992.0", "9.007199254740992e15"],
+        &["9007199254740993", "9007199254740993.00"],
+        &["9223372036854775807"],
+        &["9223372036854775808.0"],
+        &["1e300"],
+    ];
+    let ranked = ascending.iter().enumerate();
+    let ranked: Vec<_> =
+        ranked.flat_map(|(rank, all)| all.iter().map(move |it| (rank, it))).collect();
+    for (left_rank, left) in &ranked {
+        for (right_rank, right) in &ranked {
+            let properties = format!("a\x01{left}\x02b\x01{right}\x02");
+            for (condition, holds) in [
+                (format!("a < {right}"), left_rank < right_rank),
+                (format!("a = {right}"), left_rank == right_rank),
+                (format!("a <> {right}"), left_rank != right_rank),
+                (format!("{left} >= b"), left_rank >= right_rank),
+                (format!("a BETWEEN {right} AND 1e301"), left_rank >= right_rank),
+                ("a > b".to_owned(), left_rank > right_rank),
+            ] {
+                let found = letter(&parser::parse(&condition).unwrap(), properties.as_bytes());
+                assert_eq!(found, if holds { 'T' } else { 'F' }, "{condition} for {properties:?}");
+            }
+        }
+    }
+    for text in ["cheap", "NaN", "inf", "5d", "0x10", "1_0", ".", "-", "1.0.0"] {
+        for condition in ["a < 15", "a > 15", "a <> 15", "a >= 0.5", "a NOT BETWEEN 1 AND 2"] {
+            let properties = format!("a\x01{text}\x02");
+            assert_eq!(letter(&parser::parse(condition).unwrap(), properties.as_bytes()), 'E');
+        }
+    }
+}
+
 #[test]
 fn conditions_are_answered_as_by_rocketmq() {
     let table: serde_json::Value = serde_json::from_str(ANSWERS).unwrap();
-    let sets: Vec<Vec<u8>> = table["properties"].as_array().unwrap().iter().map(encoded).collect();
+    let table_of_sets = table["properties"].as_array().unwrap();
+    let sets: Vec<Vec<u8>> = table_of_sets.iter().map(encoded).collect();
     let mut different = Vec::new();
     let mut asked = 0;
     for row in table["answers"].as_array().unwrap() {
@@ -52,7 +114,20 @@ fn conditions_are_answered_as_by_rocketmq() {
             Err(_) => "illegal".to_owned(),
         };
         asked += ours.len();
-        if ours != stock {
+        let is_same = if stock == "illegal" || ours == "illegal" {
+            // As doubles, the bounds of this one would be equal.
+            let has_descending_bounds = expression.contains("9007199254740993 AND");
+            ours == stock
+                || if ours == "illegal" {
+                    has_descending_bounds
+                } else {
+                    has_decimal_zero(expression)
+                }
+        } else {
+            let mut letters = ours.chars().zip(stock.chars()).zip(table_of_sets);
+            letters.all(|((ours, stock), set)| ours == stock || may_differ(expression, set, stock))
+        };
+        if !is_same {
             different.push(format!("{expression:?}: RocketMQ {stock}, here {ours}"));
         }
     }
@@ -87,7 +162,7 @@ fn a_refusal_says_where_and_what_was_expected_and_found() {
         ("TRUE = 1", 7, "TRUE, FALSE or a property", "1"),
         ("a BETWEEN 6 AND 4", 16, "an upper bound of at least 6", "4"),
         ("a IS 5", 5, "NULL or NOT NULL", "5"),
-        ("a = 0.0", 4, "a decimal number above 0 and within a double", "0.0"),
+        ("a = 1E-400", 4, "a decimal number within a double", "1E-400"),
         (
             "a = 9223372036854775808",
             4,
@@ -203,9 +278,9 @@ fn written(node: &Node) -> String {
     match node {
         Node::Property(name) => name.to_string(),
         Node::Text(text) => quoted(text),
-        Node::Int(number) => number.to_string(),
-        Node::Long(number) => format!("{number}L"),
-        Node::Double(number) => format!("{number:e}"),
+        Node::Number(Number::Whole(number)) if *number <= i32::MAX.into() => number.to_string(),
+        Node::Number(Number::Whole(number)) => format!("{number}L"),
+        Node::Number(Number::Double(number)) => format!("{number:e}"),
         Node::Bool(truth) => truth.to_string(),
         Node::Null => "null".to_owned(),
         Node::Negative(node) => format!("-({})", written(node)),
@@ -247,9 +322,10 @@ fn written(node: &Node) -> String {
 fn numbers() -> impl Strategy<Value = Node> {
     let plain = prop_oneof![
         "[a-z_$]{1,2}[0-9]".prop_map(|name| Node::Property(name.into())),
-        (0..=i32::MAX).prop_map(Node::Int),
-        (i64::from(i32::MAX) + 1..=i64::MAX).prop_map(Node::Long),
-        (f64::POSITIVE | f64::NORMAL | f64::SUBNORMAL).prop_map(Node::Double),
+        (0..=i32::MAX).prop_map(|it| Node::Number(Number::Whole(it.into()))),
+        (i64::from(i32::MAX) + 1..=i64::MAX).prop_map(|it| Node::Number(Number::Whole(it.into()))),
+        (f64::POSITIVE | f64::NORMAL | f64::SUBNORMAL)
+            .prop_map(|it| Node::Number(Number::Double(it))),
     ];
     (plain, any::<bool>()).prop_map(
         |(node, negative)| {

@@ -49,9 +49,9 @@ public final class Filter {
    * {@code IS NULL}. {@code TAGS} and {@code KEYS} are the tag and the keys. A message does not
    * match if it lacks a property that the condition needs.
    *
-   * <p>No comparison is true for a missing property, not even {@code price <> 5}. {@code price > 4}
-   * finds only whole numbers, and {@code price > 4.0} also finds {@code 5.0}. Write parentheses
-   * after {@code NOT}, because {@code NOT price = 5} means {@code (NOT price) = 5}.
+   * <p>No comparison is true for a missing property, not even {@code price <> 5}. Numbers are
+   * compared by their value, so {@code price < 15} finds {@code 9.99}. Write parentheses after
+   * {@code NOT}, because {@code NOT price = 5} means {@code (NOT price) = 5}.
    *
    * @param expression the condition, for example {@code "price > 10 AND region IN ('north',
    *     'west')"}; at most 64 KiB
