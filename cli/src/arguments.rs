@@ -410,9 +410,8 @@ pub(crate) struct Query {
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_end_time)]
     pub(crate) end: Option<i64>,
     /// Print only the newest N messages
-    #[arg(long, value_name = "N", default_value_t = 32,
-          value_parser = clap::value_parser!(u32).range(1..))]
-    pub(crate) max: u32,
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) max: Option<u32>,
     #[command(flatten)]
     pub(crate) shape: MessageShape,
 }

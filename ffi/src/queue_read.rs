@@ -100,7 +100,8 @@ pub unsafe extern "C" fn cairn_store_read(
 }
 
 /// Finds the newest messages of a topic with a key, at most `max_messages`, in the order of the
-/// log. The key is one of the message's keys, or the unique key that a RocketMQ client gave it.
+/// log. With `SIZE_MAX`, it finds all. The key is one of the message's keys, or the unique key that
+/// a RocketMQ client gave it.
 ///
 /// The messages were stored from `begin_ms` to `end_ms`, both included, in milliseconds since the
 /// Unix epoch. If there are none, the batch is empty with `CAIRN_READ_OUTCOME_NO_MATCHED_MESSAGE`.

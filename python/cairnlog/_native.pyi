@@ -433,8 +433,8 @@ class Filter:
         TAGS and KEYS are properties, too. A comparison is not true if the property is
         missing, or if it is text where a number is needed.
 
-        `price > 4` finds only whole numbers, not "5.0", and `price > 4.0` finds both. Write
-        parentheses after NOT, because `NOT price = 5` means `(NOT price) = 5`.
+        Numbers are compared by their value, so `price < 15` finds "9.99". Write parentheses
+        after NOT, because `NOT price = 5` means `(NOT price) = 5`.
 
         Raises FilterError if the expression is malformed or longer than 64 KiB. The `offset`
         of the error is the position of the fault in the expression.
@@ -1755,14 +1755,14 @@ class ReadableStore:
         *,
         begin_ms: _Moment = 0,
         end_ms: _Moment | None = None,
-        max_messages: int = 64,
+        max_messages: int | None = None,
     ) -> list[MessageView]:
-        """Returns the newest messages of a topic that have a key, in the order of the log.
+        """Returns the messages of a topic that have a key, in the order of the log.
 
         key: one of the message's `keys`, or the unique key that a RocketMQ client gave it
         begin_ms, end_ms: when it was stored, both included: datetimes, or milliseconds since
-        the Unix epoch; default 0 and None: at any time max_messages: how many messages to
-        return at most; default 64
+        the Unix epoch; default 0 and None: at any time max_messages: return only so many, the
+        newest ones; default None: all
         """
     def find_by_message_id(self, topic: str, id: str) -> MessageView | None:
         """Returns the message with this id, or None if the topic has no such message. The id is

@@ -122,7 +122,8 @@ class ClusterAppend:
         topic, key = self._message.topic, self._message.properties[_UNIQUE_KEY]
         try:
             return bool(
-                self._store.delays(topic, key=key).count or self._store.query_key(topic, key)
+                self._store.delays(topic, key=key).count
+                or self._store.query_key(topic, key, max_messages=1)
             )
         except Error:
             # A master stays away. A duplicate does less harm than a worker that waits for it.

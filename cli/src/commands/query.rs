@@ -27,8 +27,8 @@ pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
     damage.reverse();
     damage.extend(log.damage_at_end().iter().map(ToString::to_string));
     damage.iter().for_each(|text| report(text));
-    let is_cut = messages.len() > command.max as usize;
-    messages.truncate(command.max as usize);
+    let is_cut = messages.len() > limit(command);
+    messages.truncate(limit(command));
     let mut output = Output::new();
     let mut has_damage = !damage.is_empty();
     for record in messages.iter().rev().map(MessageView::record) {
@@ -43,7 +43,7 @@ pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
     }
     output.flush()?;
     if is_cut && io::stderr().is_terminal() {
-        let shown = match command.max {
+        let shown = match limit(command) {
             1 => "this is the newest message".to_owned(),
             max => format!("these are the newest {max} messages"),
         };
@@ -53,6 +53,10 @@ pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
         return Err(Failure::Damage);
     }
     if messages.is_empty() { tell_none(command, options) } else { Ok(()) }
+}
+
+fn limit(command: &Query) -> usize {
+    command.max.map_or(usize::MAX, |max| max as usize)
 }
 
 fn tell_none(command: &Query, options: &StoreOptions) -> Outcome {
@@ -81,7 +85,7 @@ fn by_key(log: &Snapshot, command: &Query) -> Result<Matches, Failure> {
         until_time: command.end.filter(|_| !has_future_times),
         ..all
     };
-    newest(log, &wanted, (command.max as usize).saturating_add(1), &|record| {
+    newest(log, &wanted, limit(command).saturating_add(1), &|record| {
         doubtful_end.is_none_or(|end| record.may_be_stored_within(i64::MIN, end, now_ms))
     })
 }

@@ -28,6 +28,8 @@ use crate::types::status::{ReadOutcome, Status};
 
 /// The most messages that a broker returns for a key.
 const MAX_FOUND: usize = 64;
+/// The key index of a broker knows times only so exactly.
+const INDEX_PRECISION_MS: i64 = 1000;
 /// The topic whose offsets hold the state of recurring jobs. Their groups begin with it, too.
 pub(super) const SERIES_TOPIC: &str = "cairnlog_series";
 /// Every broker has these topics for itself.
@@ -229,6 +231,54 @@ impl Queues {
         Ok(Found { messages: found, cut_at_ms, indexed_ms: indexed_ms.filter(|ms| *ms > 0) })
     }
 
+    /// Passes all messages with a key on one broker to `take`, page by page from the newest one on,
+    /// until that returns false. Pages overlap. If one second has more messages than a page, the
+    /// index cannot give the rest, so `read` must find them in the queues.
+    pub(super) fn search_pages(
+        &self,
+        broker: &Peer,
+        (topic, key): (&str, &str),
+        times: RangeInclusive<i64>,
+        read: &dyn Fn(RangeInclusive<i64>) -> Result<Vec<MessageView>>,
+        take: &mut dyn FnMut(Found) -> bool,
+    ) -> Result<()> {
+        let begin_ms = *times.start();
+        let mut next_end_ms = Some(*times.end());
+        while let Some(end_ms) = next_end_ms.filter(|end_ms| *end_ms >= begin_ms) {
+            let found = self.search(broker, topic, key, begin_ms, end_ms)?;
+            let Found { cut_at_ms, indexed_ms, .. } = found;
+            if !take(found) {
+                break;
+            }
+            next_end_ms = cut_at_ms;
+            if cut_at_ms.is_some_and(|cut_at_ms| cut_at_ms >= end_ms) {
+                let from_ms = end_ms.saturating_sub(INDEX_PRECISION_MS).max(begin_ms);
+                if !take(Found { messages: read(from_ms..=end_ms)?, cut_at_ms: None, indexed_ms }) {
+                    break;
+                }
+                next_end_ms = from_ms.checked_sub(1);
+            }
+        }
+        Ok(())
+    }
+
+    /// The messages with a key in the queues of one broker, stored in a range of times.
+    fn read_with_key(
+        &self,
+        broker: &Peer,
+        (topic, key): (&str, &str),
+        times: RangeInclusive<i64>,
+    ) -> Result<Vec<MessageView>> {
+        let route = self.client.certain_route(topic)?;
+        let mut found = Vec::new();
+        for queue in
+            route.iter().flat_map(|route| &route.queues).filter(|it| it.broker.name == broker.name)
+        {
+            found.extend(self.stored_within(topic, queue, times.clone(), &|it| has_key(it, key))?);
+        }
+        Ok(found)
+    }
+
     /// Reads the wanted messages of a queue that were stored in a range of times.
     pub(super) fn stored_within(
         &self,
@@ -350,12 +400,11 @@ pub(super) fn has_key(message: &MessageView, key: &str) -> bool {
 }
 
 fn search(topic: &str, key: &str, times: &RangeInclusive<i64>) -> Call {
-    // The index knows times only to the second.
     Call::new(Request::Search)
         .with("topic", topic)
         .with("key", key)
         .with("maxNum", MAX_FOUND)
-        .with("beginTimestamp", times.start().saturating_sub(1000).max(0))
+        .with("beginTimestamp", times.start().saturating_sub(INDEX_PRECISION_MS).max(0))
         .with("endTimestamp", times.end())
 }
 
@@ -533,8 +582,12 @@ impl RemoteQueues for Queues {
         for (index, broker) in self.brokers_of(topic)?.iter().enumerate() {
             let sort_key =
                 |it: &MessageView| (it.store_timestamp_ms(), index, it.physical_offset());
-            let messages = self.search(broker, topic, key, begin_ms, end_ms)?.messages;
-            found.extend(messages.into_iter().map(|message| (sort_key(&message), message)));
+            let of_others = found.len();
+            let read = |times| self.read_with_key(broker, (topic, key), times);
+            self.search_pages(broker, (topic, key), begin_ms..=end_ms, &read, &mut |page| {
+                found.extend(page.messages.into_iter().map(|it| (sort_key(&it), it)));
+                found.len() - of_others < max_messages
+            })?;
         }
         let older = found.len().saturating_sub(max_messages);
         Ok(found.into_values().skip(older).collect())

@@ -49,6 +49,8 @@ _PRIORITIES = base.TASK_MAX_PRIORITY - base.TASK_MIN_PRIORITY + 1
 _RECURRING = "django_recurring"
 """The key that all recurring jobs have, beside their own."""
 _MAX_RECURRING = 1_000_000
+_NEWEST_RUNS = 64
+"""How many runs of recurring jobs a broker returns with one search."""
 _Declaration = tuple[int, str, str]
 _declared_on_clusters: set[_Declaration] = set()
 """Django makes a backend for each thread, and a declaration asks all masters."""
@@ -340,7 +342,8 @@ class TaskBackend(BaseTaskBackend):
             try:
                 waiting = self.store.delays(topic, key=_RECURRING, limit=_MAX_RECURRING).first
                 # If version 0.2.0 has appended the next runs of a series, only these show it.
-                runs = [*(run.message for run in waiting), *self.store.query_key(topic, _RECURRING)]
+                newest = self.store.query_key(topic, _RECURRING, max_messages=_NEWEST_RUNS)
+                runs = [*(run.message for run in waiting), *newest]
                 for key in {run.keys[0] for run in runs}:
                     self.store.cancel(topic, key)
             except Error as error:

@@ -84,10 +84,8 @@ impl ReadableStore {
     ///
     /// If the log has grown since, you can continue the iterator.
     ///
-    /// A scan of all topics shows more than consumers see. It has a delayed message when you append
-    /// it, and again when it is due. It has the message of a transaction at its beginning, at each
-    /// question to the checker, and at its commit. It also has the records that the store writes
-    /// for itself.
+    /// A scan has a delayed message when it is due, and that of a transaction at its commit. It has
+    /// the store's own records only if you name their topic. `read_log` gives all records.
     #[pyo3(signature = (from_offset=None, *, topic=None, filter=None, key=None, from_time=None,
                         until_time=None, until=None, reverse=false, durable=false,
                         on_damage="fail", unpack=false, name=None))]
@@ -276,13 +274,13 @@ impl ReadableStore {
         Ok(at.or_raise(py)?.map(QueueOffset::get))
     }
 
-    /// Returns the newest messages of a topic that have a key, in the order of the log.
+    /// Returns the messages of a topic that have a key, in the order of the log.
     ///
     ///   key: one of the message's `keys`, or the unique key that a RocketMQ client gave it
     ///   begin_ms, end_ms: when it was stored, both included: datetimes, or milliseconds since the
     ///       Unix epoch; default 0 and None: at any time
-    ///   max_messages: how many messages to return at most; default 64
-    #[pyo3(signature = (topic, key, *, begin_ms=0, end_ms=None, max_messages=64))]
+    ///   max_messages: return only so many, the newest ones; default None: all
+    #[pyo3(signature = (topic, key, *, begin_ms=0, end_ms=None, max_messages=None))]
     fn query_key(
         &self,
         py: Python<'_>,
@@ -290,8 +288,9 @@ impl ReadableStore {
         key: &str,
         #[pyo3(from_py_with = time::moment_ms)] begin_ms: i64,
         end_ms: Option<Moment>,
-        max_messages: usize,
+        max_messages: Option<usize>,
     ) -> PyResult<Vec<MessageView>> {
+        let max_messages = max_messages.unwrap_or(usize::MAX);
         let end_ms = end_ms.map_or(i64::MAX, |end| end.0);
         let found =
             blocking::run(py, || self.opened.query_key(topic, key, begin_ms, end_ms, max_messages));

@@ -132,6 +132,24 @@ def test_filters_are_exact_and_expired_jobs_are_skipped(store):
                 store.consumer(group, "mixed", filter="BB")
 
 
+def test_a_filter_compares_numbers_by_their_value(store: cairnlog.Store) -> None:
+    store.create_topic("priced", 1)
+    for price in ("9", "9.99", "20.5", "cheap"):
+        store.append("priced", price, properties={"price": price})
+    with store.consumer("bargains", "priced", filter="price < 15", max_in_flight=9) as consumer:
+        assert sorted(texts(take(consumer, 2))) == ["9", "9.99"]
+
+
+def test_a_look_up_by_key_finds_more_than_a_broker_returns_at_once(store: cairnlog.Store) -> None:
+    store.create_topic("bookings", 2)
+    for number in range(300):
+        store.append("bookings", str(number), keys=["account-7"])
+    store.wait_dispatched(store.max_offset)
+    found = store.query_key("bookings", "account-7")
+    assert sorted(int(message.text()) for message in found) == list(range(300))
+    assert len(store.query_key("bookings", "account-7", max_messages=100)) == 100
+
+
 def test_a_long_job_keeps_its_lease_and_a_dead_worker_loses_it(cluster, store):
     """The leases of retries come first, because a broker stops at a lease that it cannot read."""
     ids = {body: store.append("leased", body).offset_message_id for body in ("long", "orphan")}

@@ -15,8 +15,6 @@ use crate::runtime::error::{Error, Result};
 use crate::types::names::TIMER_TOPIC;
 use crate::types::status::Status;
 
-const INDEX_PRECISION_MS: i64 = 1000;
-
 /// The records that a search keeps.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::cluster) enum Wanted {
@@ -38,26 +36,26 @@ impl Timers<'_> {
     ) -> Result<Vec<MessageView>> {
         let begin_ms = if let Wanted::Since(ms) = wanted { ms } else { 0 };
         let mut all = OrderedMap::new();
-        let mut next_end_ms = Some(i64::MAX);
-        while let Some(end_ms) = next_end_ms.filter(|end_ms| *end_ms >= begin_ms) {
-            let Found { mut messages, cut_at_ms, indexed_ms } =
-                self.queues.search(broker, TIMER_TOPIC, key, begin_ms, end_ms)?;
-            // If the page is full, this is the time of its oldest record.
-            next_end_ms = cut_at_ms;
-            if cut_at_ms.is_some_and(|cut_at_ms| cut_at_ms >= end_ms) {
-                let from_ms = end_ms.saturating_sub(INDEX_PRECISION_MS).max(begin_ms);
-                let queue = Queue { broker: Arc::clone(broker), id: 0, is_writable: false };
-                let is_it = |message: &MessageView| has_key(message, key);
-                let read = self.queues.stored_within(TIMER_TOPIC, &queue, from_ms..=end_ms, &is_it);
-                messages.extend(read.map_err(with_advice)?);
-                next_end_ms = Some(from_ms - 1);
-            }
+        let queue = Queue { broker: Arc::clone(broker), id: 0, is_writable: false };
+        let read = |times| {
+            let is_it = |message: &MessageView| has_key(message, key);
+            self.queues.stored_within(TIMER_TOPIC, &queue, times, &is_it).map_err(with_advice)
+        };
+        let mut take = |Found { mut messages, indexed_ms, .. }| {
             if let Wanted::NotDue = wanted {
                 let time_ms = indexed_ms.unwrap_or_else(now_ms);
                 messages.retain(|message| slot_ms_of(message) > time_ms);
             }
             all.extend(messages.into_iter().map(|message| (message.physical_offset(), message)));
-        }
+            true
+        };
+        self.queues.search_pages(
+            broker,
+            (TIMER_TOPIC, key),
+            begin_ms..=i64::MAX,
+            &read,
+            &mut take,
+        )?;
         Ok(all.into_values().collect())
     }
 }

@@ -279,6 +279,19 @@ public abstract class ReadableStore extends NativeHandle {
   }
 
   /**
+   * Finds all messages of a topic with a key. The key is one of the message's keys, or the unique
+   * key that a RocketMQ client gave it.
+   *
+   * @return the messages in the order of the log
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} in a store without queues or without key
+   *     index
+   * @throws StorageException if a file cannot be read
+   */
+  public final MessageBatch queryKey(String topic, String key) {
+    return queryKey(topic, key, Instant.EPOCH, Instant.MAX, Integer.MAX_VALUE);
+  }
+
+  /**
    * Finds the newest messages of a topic with a key. The key is one of the message's keys, or the
    * unique key that a RocketMQ client gave it.
    *
