@@ -1717,9 +1717,8 @@ cairn_status cairn_store_flush(struct cairn_store *store,
 // in which they got there. At the end it waits for more. It returns when none arrives for
 // `timeout_ms`, or when the callback returns false.
 //
-// An empty `topic` means the whole log, also with messages that consumers do not see.
-// `from_offset` is a physical offset: 0 for the oldest message, or `end_offset` of the last one
-// that you had.
+// An empty `topic` means all topics. `from_offset` is a physical offset: 0 for the oldest message,
+// or `end_offset` of the last one that you had.
 //
 // If retention has removed the message there, gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`. If the
 // store is closed during the wait, gives `CAIRN_STATUS_STORE_CLOSED`. The callback must not free
@@ -1728,9 +1727,8 @@ cairn_status cairn_store_flush(struct cairn_store *store,
 // If a body cannot be decompressed, the callback gets its message with NULL in `body.data`. The
 // scan continues, and gives `CAIRN_STATUS_CORRUPTION` when it returns.
 //
-// The whole log has more than consumers see. A delayed message appears when it is appended, and
-// again when it is due. The message of a transaction appears at its beginning, at each question to
-// the checker, and at its commit. The store's own messages appear, too.
+// A delayed message appears when it is due, and that of a transaction at its commit. The store's
+// own records appear only if you name their topic. `cairn_store_read_log` gives all records.
 //
 // Also in cairnlog-lite.
 CAIRN_MUST_CHECK
@@ -2471,9 +2469,9 @@ cairn_status cairn_filter_from_tags(struct cairn_str expression,
 // Gives `CAIRN_STATUS_FILTER_ILLEGAL` if the condition is wrong, longer than 64 KiB, or not UTF-8.
 // `cairn_error_offset` then gives the position of the fault, in bytes.
 //
-// No comparison is true for a missing property, not even `price <> 5`. `price > 4` finds only
-// whole numbers, and `price > 4.0` also finds `5.0`. Write parentheses after `NOT`, because `NOT
-// price = 5` means `(NOT price) = 5`.
+// No comparison is true for a missing property, not even `price <> 5`. Numbers are compared by
+// their value, so `price < 15` finds `9.99`. Write parentheses after `NOT`, because
+// `NOT price = 5` means `(NOT price) = 5`.
 //
 // Also in cairnlog-lite.
 CAIRN_MUST_CHECK
@@ -2513,7 +2511,8 @@ cairn_status cairn_store_read(const struct cairn_store *store,
                               struct cairn_error **out_error);
 
 // Finds the newest messages of a topic with a key, at most `max_messages`, in the order of the
-// log. The key is one of the message's keys, or the unique key that a RocketMQ client gave it.
+// log. With `SIZE_MAX`, it finds all. The key is one of the message's keys, or the unique key that
+// a RocketMQ client gave it.
 //
 // The messages were stored from `begin_ms` to `end_ms`, both included, in milliseconds since the
 // Unix epoch. If there are none, the batch is empty with `CAIRN_READ_OUTCOME_NO_MATCHED_MESSAGE`.

@@ -455,7 +455,7 @@ public:
         decompressed_ = Decompressed::for_view(view_);
     }
 
-    // A message of a list of jobs.
+    // A message of a list of jobs, or of a cursor.
     MessageView(std::shared_ptr<void> list, const cairn_message_view &view)
         : index_(0), view_(view), list_(std::move(list)),
           decompressed_(Decompressed::for_view(view)) {}
@@ -928,11 +928,21 @@ public:
         bool operator==(const iterator &other) const { return !(*this != other); }
 
     private:
+        // Each read has a cursor of its own, which keeps its messages valid.
         void read() {
-            auto *batch = detail::ask<cairn_batch *>(cairn_store_read_log, store_, next_, 256u,
-                                                     1u << 20, 0u);
-            next_ = cairn_batch_next_offset(batch);
-            batch_ = messages_of(batch);
+            const std::shared_ptr<cairn_cursor> cursor(
+                detail::ask<cairn_cursor *>(cairn_cursor_open, store_, next_), cairn_cursor_free);
+            detail::check(
+                [&](cairn_error **) { return cairn_cursor_set_lazy_body(cursor.get(), true); });
+            std::vector<cairn_cursor_message> found(256);
+            const auto count = detail::ask<std::size_t>(cairn_cursor_next, cursor.get(),
+                                                        found.size(), 0u, found.data());
+            next_ = cairn_cursor_offset(cursor.get());
+            batch_.clear();
+            for (std::size_t index = 0; index < count; index++) {
+                batch_.emplace_back(cursor, detail::element<cairn_message_view>(
+                                                cairn_cursor_get, cursor.get(), index));
+            }
             index_ = 0;
         }
 
@@ -1339,10 +1349,11 @@ public:
                                               from, detail::filter(filter).get()));
     }
 
-    // Finds the newest messages of a topic with a key, at most `most`, in the order of the log.
+    // Finds the messages of a topic with a key, in the order of the log: all, or the newest `most`.
     // They were stored from `begin` to `end`, both included.
     std::vector<MessageView> query_key(std::string_view topic, std::string_view key,
-                                       std::size_t most = 32, detail::StoreTime begin = Time(),
+                                       std::size_t most = SIZE_MAX,
+                                       detail::StoreTime begin = Time(),
                                        detail::StoreTime end = (Time::max)()) const {
         return messages_of(detail::ask<cairn_batch *>(cairn_store_query_key, get(),
                                                       detail::text(topic), detail::text(key),

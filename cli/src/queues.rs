@@ -184,13 +184,14 @@ impl Queues {
     /// The queue offset of the first message, and the one after the last.
     pub(crate) fn range(&self, topic: &str, queue_id: i32) -> Result<Range<u64>, Failure> {
         let in_files = range_in_files(&self.reader, topic, queue_id)?.unwrap_or_default();
-        Ok(match self.undispatched.get(&(topic.to_owned(), queue_id)) {
-            None => in_files,
+        let Range { start, end } = match self.undispatched.get(&(topic.to_owned(), queue_id)) {
+            None => return Ok(in_files),
             Some(queue) if in_files.is_empty() => queue.range.clone(),
             Some(Undispatched { range, .. }) => {
                 in_files.start.min(range.start)..in_files.end.max(range.end)
             }
-        })
+        };
+        Ok(start.max(self.reader.end_of_deleted(topic, queue_id)).min(end)..end)
     }
 
     /// The store time of the first message that may be only in the log.

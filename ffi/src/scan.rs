@@ -1,4 +1,4 @@
-//! Passes the messages of a topic or of the whole log to a function.
+//! Passes the messages of one topic or of all to a function.
 
 use std::ffi::c_void;
 use std::time::Duration;
@@ -34,9 +34,8 @@ pub type cairn_skipped_callback =
 /// in which they got there. At the end it waits for more. It returns when none arrives for
 /// `timeout_ms`, or when the callback returns false.
 ///
-/// An empty `topic` means the whole log, also with messages that consumers do not see.
-/// `from_offset` is a physical offset: 0 for the oldest message, or `end_offset` of the last one
-/// that you had.
+/// An empty `topic` means all topics. `from_offset` is a physical offset: 0 for the oldest message,
+/// or `end_offset` of the last one that you had.
 ///
 /// If retention has removed the message there, gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`. If the
 /// store is closed during the wait, gives `CAIRN_STATUS_STORE_CLOSED`. The callback must not free
@@ -45,9 +44,8 @@ pub type cairn_skipped_callback =
 /// If a body cannot be decompressed, the callback gets its message with NULL in `body.data`. The
 /// scan continues, and gives `CAIRN_STATUS_CORRUPTION` when it returns.
 ///
-/// The whole log has more than consumers see. A delayed message appears when it is appended, and
-/// again when it is due. The message of a transaction appears at its beginning, at each question to
-/// the checker, and at its commit. The store's own messages appear, too.
+/// A delayed message appears when it is due, and that of a transaction at its commit. The store's
+/// own records appear only if you name their topic. `cairn_store_read_log` gives all records.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_scan(

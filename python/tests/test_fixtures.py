@@ -57,7 +57,8 @@ def test_every_record_equals_its_manifest(
     store = open_store(schedule_enable=False)
     if manifest["records"]:
         assert store.segment_size_bytes == manifest["config"]["mappedFileSizeCommitLog"]
-    for message, record in zip(store.scan(), manifest["records"], strict=True):
+    stored = store.read_log(store.min_offset, max_messages=len(manifest["records"]) + 1)
+    for message, record in zip(stored, manifest["records"], strict=True):
         for hidden in HIDDEN_PROPERTIES:
             record["properties"].pop(hidden, None)
         found = fields(message)

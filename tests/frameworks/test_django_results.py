@@ -29,6 +29,7 @@ from django_project import (
     work_here,
 )
 from harness.build_outputs import built
+from harness.records import all_records
 from real_workers import MAX_SECONDS, notes, until
 
 project = django_project.project
@@ -41,7 +42,7 @@ def next_year():
 
 def test_only_the_job_and_the_last_state_have_the_arguments(project):
     def copies():
-        return sum(message.content().count(b"needle") for message in store().scan())
+        return sum(message.content().count(b"needle") for message in all_records(store()))
 
     result = tasks.length.enqueue("needle")
     assert refreshed(result).args == ["needle"] and copies() == 1

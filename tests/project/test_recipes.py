@@ -12,6 +12,7 @@ import shutil
 import signal
 import sys
 from contextlib import closing
+from pathlib import Path
 from types import ModuleType
 
 import pytest
@@ -212,6 +213,16 @@ def test_a_repeated_booking_is_stored_once(tmp_path):
         with cairnlog.Store.open(directory, **options) as store:
             accounts.book(store, "account-7", "deposit", 100)
             assert accounts.events_of(store, "account-7") == [{"booking": "deposit", "amount": 100}]
+
+
+def test_an_account_begins_anew_after_its_stream_was_deleted(tmp_path: Path) -> None:
+    accounts = recipe("accounts.py")
+    with cairnlog.Store.open(tmp_path, segment_size_bytes="1M") as store:
+        accounts.book(store, "account-7", "deposit", 100)
+        store.delete_topic("account-7")
+        assert accounts.events_of(store, "account-7") == []
+        accounts.book(store, "account-7", "deposit", 5)
+        assert accounts.events_of(store, "account-7") == [{"booking": "deposit", "amount": 5}]
 
 
 def test_a_booking_decides_again_after_a_conflict(tmp_path):

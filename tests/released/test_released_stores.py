@@ -17,10 +17,11 @@ from typing import Any
 
 import pytest
 
-from cairnlog import Error, MessageView, ReadableStore, Status, Store, StoreReader
+from cairnlog import Error, MessageView, ReadableStore, Status, Store
 from fixtures.moment import OTHER_BOOT_ID, compile_library, environment_at, pass_for_the_original
 from forked_checks import run_check, start_server
 from harness.build_outputs import built
+from harness.records import all_records
 from languages.lite.steps import BODY_BYTES, MANY, Library
 
 FIXTURES = Path(__file__).parents[1] / "fixtures"
@@ -132,16 +133,14 @@ def check_message(found: MessageView, told: dict[str, Any]) -> None:
 
 def check_messages(store: ReadableStore, copy: Copy) -> None:
     """Checks that every message of the manifest is in the log, in its queue and under its keys."""
-    records = store.scan(unpack=False)
+    records = all_records(store)
     log = {(found.topic, found.queue_id, found.queue_offset): found for found in records}
     for told in copy.manifest["messages"]:
         topic, queue_id, offset = told["topic"], told["queue_id"], told["queue_offset"]
         check_message(log[topic, queue_id, offset], told)
         if "physical_offset" in told:
             check_message(store.read_at(told["physical_offset"]), told)
-        # The writer was killed right after the last message, perhaps before this was in its queue.
-        is_late = isinstance(store, StoreReader) and told.get("tag") == "last"
-        if not copy.has_queues or (is_late and copy.manifest["closed"] == "killed"):
+        if not copy.has_queues:
             continue
         with store.read(topic, queue_id, offset, max_messages=1) as batch:
             check_message(batch[0], told)

@@ -202,11 +202,6 @@ fn reads(path: &Path, body: &[u8], size: &str) -> Result<()> {
         black_box(entries.next().ok_or("the log ends too early")??);
         Ok(())
     })?;
-    measure(&format!("visit 32 records, {size}"), || {
-        let mut left = 0..32;
-        black_box(store.visit_log(PhysicalOffset::new(0), |_, _| left.next().is_some())?);
-        Ok(())
-    })?;
     let mut messages = Vec::new();
     measure(&format!("refill 32 views of a new cursor, {size}"), || {
         let mut cursor = Following::Topic(store.scan(PhysicalOffset::new(0))?);
@@ -222,7 +217,7 @@ fn reads(path: &Path, body: &[u8], size: &str) -> Result<()> {
     let reader = Store::open_reader(path, &StoreOptions::default())?;
     let end = reader.max_offset();
     measure(&format!("a reader finds nothing new, {size}"), || {
-        black_box(reader.visit_log(end, |_, _| true)?);
+        black_box(reader.read_log(end, 1, 1)?);
         Ok(())
     })?;
     let first = store.read_at(PhysicalOffset::new(0))?;

@@ -40,8 +40,8 @@ pub(crate) enum Command {
     ///
     /// Prints in the order of the log. With -t it prints all queues of a topic, as consumers see
     /// them, and with -t and -q one queue in the order of its queue offsets. Without -t it prints
-    /// the whole log, which also has the store's own records, such as a control record with the
-    /// body "1,".
+    /// the messages of all topics. With --json and without -t it prints all records: also messages
+    /// that are not due, not committed or deleted, and the store's own records.
     ///
     /// Changes nothing; the store may be in use.
     #[command(after_long_help = help::CAT)]

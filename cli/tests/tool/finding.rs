@@ -457,3 +457,33 @@ fn a_filter_without_a_topic_also_finds_what_consumers_do_not_see() {
     assert_eq!(printed(&["--sql", "none IS NULL"]), whole);
     assert!(printed(&["-t", "tx-types"]).len() < whole.len());
 }
+
+#[test]
+fn cat_prints_only_messages_unless_it_prints_the_whole_log_as_json() {
+    let directory = TempDir::new().unwrap();
+    let path = text(directory.path());
+    let store = Store::open(&path, &small_files()).unwrap();
+    store.append(&Message::new("T", b"deleted").keys(&["k"])).unwrap();
+    store.delete_topic("T").unwrap();
+    store.append(&Message::new("T", b"plain").keys(&["k"])).unwrap();
+    store.begin_transaction(&Message::new("T", b"rolled back")).unwrap().rollback().unwrap();
+    store.begin_transaction(&Message::new("T", b"committed")).unwrap().commit().unwrap();
+    store.append(&Message::new("T", b"not due").delay_level(18)).unwrap();
+    store.close().unwrap();
+    for arguments in [&[][..], &["-t", "T"], &["-t", "T", "-q", "0"], &["--last", "5"]] {
+        assert_eq!(cat(&path, arguments), ["plain", "committed"], "{arguments:?}");
+    }
+    assert_eq!(cat(&path, &["--reverse"]), ["committed", "plain"]);
+    assert_eq!(cat(&path, &["-t", "SCHEDULE_TOPIC_XXXX"]), ["not due"]);
+    assert_eq!(stdout_of(&run(&["query", &path, "-t", "T", "--key", "k"])), "plain\n");
+    let records = cat(&path, &["--json"]).concat();
+    assert!(["deleted", "rolled back", "not due"].iter().all(|body| records.contains(body)));
+}
+
+#[test]
+fn query_prints_all_messages_with_a_key() {
+    let directory = TempDir::new().unwrap();
+    let path = text(directory.path());
+    fill(&path, &small_files());
+    assert_eq!(stdout_of(&run(&["query", &path, "-t", "T", "--key", "k0"])).lines().count(), 80);
+}

@@ -108,10 +108,18 @@ impl ReadableStore {
         later.order_by(MessageView::physical_offset);
         let with_id = |message: MessageView| {
             let job = Identity::of(&message.record());
-            let is_left = job.topic == topic && job.group.is_some() && job.id < log_min;
+            let is_left = job.topic == topic
+                && job.group.is_some()
+                && job.id < log_min
+                && !self.is_deleted(&job);
             is_left.then_some(job.id).map(|id| (id, message))
         };
         Ok(later.into_iter().filter_map(with_id).collect())
+    }
+
+    /// Whether the topic of a job was deleted after its append.
+    pub(super) fn is_deleted(&self, job: &Identity<'_>) -> bool {
+        self.local.as_ref().is_some_and(|log| log.deletions.now().has_job(job.topic, job.id))
     }
 
     /// The groups that consume a topic. Damaged offsets hide no message of the topic itself.

@@ -32,16 +32,14 @@ use crate::delivery::read::{
     Tail, TimeBoundary, WaitFuture,
 };
 use crate::files::clock::{Clock, SystemClock};
-use crate::files::codec::RecordView;
-use crate::files::mapped::{MappedFileQueue, Place};
+use crate::files::mapped::MappedFileQueue;
 use crate::filter::Filter;
-use crate::indexes::consume_queue::{ConsumeQueues, without_queues};
+use crate::indexes::consume_queue::without_queues;
 use crate::jobs::Identity;
 use crate::opening::Dispatching;
 use crate::options::StoreOptions;
 use crate::runtime::error::{Result, unsupported};
 use crate::runtime::metrics::Metrics;
-use crate::state::Topics;
 use crate::sys::disk::OsDisk;
 use crate::types::names::TIMER_TOPIC;
 use crate::types::offset::{PhysicalOffset, QueueOffset};
@@ -102,6 +100,7 @@ impl ReadableStore {
             source: Source::Dispatcher(Arc::clone(&dispatching.dispatcher)),
             crc,
             clock: Arc::clone(&writer.clock),
+            deletions: Arc::clone(&local.deletions),
         });
         let written_by = WrittenBy::ThisProcess(Arc::clone(writer));
         Self { path, log, local: Some(local), reading, written_by, reader_options: None }
@@ -111,11 +110,12 @@ impl ReadableStore {
     fn of_follower(
         path: PathBuf,
         follower: Arc<Follower>,
+        local: ReadableLog,
         reading: Reading,
         options: Arc<StoreOptions>,
     ) -> Self {
         let log = Arc::clone(&reading.log);
-        let local = Some(ReadableLog::of_follower(&follower.of_log, reading.crc));
+        let local = Some(local);
         let written_by = WrittenBy::OtherProcess(follower);
         Self { path, log, local, reading: Some(reading), written_by, reader_options: Some(options) }
     }
@@ -206,18 +206,6 @@ impl ReadableStore {
         self.log_for("read_log")?.read_log(from, max_messages, max_bytes)
     }
 
-    /// Like [`ReadableStore::read_log`], but only shows the records to `see`, until that returns
-    /// false. Returns where to continue.
-    #[doc(hidden)]
-    #[inline]
-    pub fn visit_log(
-        &self,
-        from: PhysicalOffset,
-        mut see: impl FnMut(RecordView<'_>, Place) -> bool,
-    ) -> Result<PhysicalOffset> {
-        self.log_for("read_log")?.visit_log(from, &mut see)
-    }
-
     /// Returns an iterator over the messages of the log, from the record at a physical offset on.
     /// It also returns messages that are appended later, and can wait for them.
     ///
@@ -289,12 +277,13 @@ impl ReadableStore {
     /// Reads messages of a queue, from a queue offset on. [`QueueBatch::outcome`] says why there
     /// are none, if there are none. With a filter, a batch can be empty before the end.
     ///
-    /// A [`Store`](crate::Store) finds everything whose append has returned. In a store with
+    /// The read finds everything whose append has returned. In a store with
     /// [`FlushMode::Sync`](crate::FlushMode::Sync), a message must be durable first, unless
-    /// `read_uncommitted` is set.
+    /// `read_uncommitted` is set. After a topic was [deleted](crate::Store::delete_topic), its
+    /// queues begin where they had ended.
     ///
-    /// While a writer builds the queue again, a [`StoreReader`] reads up to the first message that
-    /// the queue lacks.
+    /// While a writer builds lost files of the queue again, a [`StoreReader`] may read only up to
+    /// the first message that the queue lacks.
     ///
     /// # Errors
     ///
@@ -306,7 +295,7 @@ impl ReadableStore {
         if let WrittenBy::Cluster(queues) = &self.written_by {
             return queues.read(request);
         }
-        let found = self.reading()?.read(request);
+        let found = self.reading()?.read_page(request);
         self.or_closed(found, |batch| !batch.messages().is_empty())
     }
 
@@ -325,11 +314,8 @@ impl ReadableStore {
             follower.look_at_files();
         }
         reading.check_queues(Some(topic), Some(queue_id))?;
-        let queue = self.or_closed(reading.queue(topic, queue_id), Option::is_some)?;
-        Ok(queue.map(|queue| {
-            let range = queue.range();
-            QueueOffset::new(range.start)..QueueOffset::new(range.end)
-        }))
+        let range = self.or_closed(reading.range(topic, queue_id), Option::is_some)?;
+        Ok(range.map(|range| QueueOffset::new(range.start)..QueueOffset::new(range.end)))
     }
 
     /// Finds the queue offset of the message that was stored around a time, in milliseconds since
@@ -359,12 +345,8 @@ impl ReadableStore {
         let reading = self.reading_now()?;
         reading.clock.check_not_seconds(time_ms, "the time")?;
         reading.check_queues(Some(topic), Some(queue_id))?;
-        let queue = self.or_closed(reading.queue(topic, queue_id), Option::is_some)?;
-        let Some(queue) = queue else {
-            return Ok(None);
-        };
-        let found = reading.offset_at_time(&queue, time_ms, boundary);
-        self.or_closed(found, |_| true).map(|at| Some(QueueOffset::new(at)))
+        let found = reading.find_time(topic, queue_id, time_ms, boundary);
+        Ok(self.or_closed(found, Option::is_some)?.map(QueueOffset::new))
     }
 
     /// The topics that have had messages, sorted. A topic that was
@@ -377,36 +359,7 @@ impl ReadableStore {
         if let WrittenBy::Cluster(queues) = &self.written_by {
             return queues.topics();
         }
-        let queues = self.queues_now()?;
-        let reading = self.reading()?;
-        reading.check_queues(None, None)?;
-        let Some(settings) = self.settings_with_deletions(queues) else {
-            return Ok(queues.topics());
-        };
-        let mut topics = Vec::new();
-        for topic in queues.topics() {
-            let mut is_listed = !settings.was_deleted(&topic);
-            for queue_id in if is_listed { Vec::new() } else { queues.numbers(&topic) } {
-                // This makes a reader look where the queue ends now.
-                let end = reading.queue(&topic, queue_id)?.map(|queue| queue.range().end);
-                is_listed |= end.is_some_and(|end| !settings.is_deleted(&topic, queue_id, end));
-            }
-            topics.extend(is_listed.then_some(topic));
-        }
-        Ok(topics)
-    }
-
-    /// The settings of the topics. `None` if no topic was ever deleted, because that leaves a
-    /// control record in the timer's topic. A damaged file hides no topic either.
-    fn settings_with_deletions(&self, queues: &ConsumeQueues) -> Option<Arc<Topics>> {
-        queues.find(TIMER_TOPIC, 0)?;
-        match &self.written_by {
-            WrittenBy::ThisProcess(writer) => Some(Arc::clone(&writer.registry.as_ref()?.topics)),
-            WrittenBy::OtherProcess(_) | WrittenBy::Cluster(_) => {
-                let (disk, path) = queues.disk_and_path();
-                Topics::load(Arc::clone(disk), path).ok().map(Arc::new)
-            }
-        }
+        self.reading_now()?.topics()
     }
 
     /// The ids of a topic's queues that have had messages, ascending.
@@ -418,8 +371,7 @@ impl ReadableStore {
         if let WrittenBy::Cluster(queues) = &self.written_by {
             return queues.queues_of(topic);
         }
-        let queues = self.reading_now()?.queues_of(topic)?;
-        Ok(queues.iter().map(|queue| queue.queue_id()).collect())
+        self.reading_now()?.queue_ids(topic)
     }
 
     /// Whether this is a cluster that does not list the topic now. A tail then waits for it, while
@@ -534,7 +486,7 @@ impl ReadableStore {
     }
 
     /// Finds the newest messages of a topic that have a key. Returns at most `max_messages`, in log
-    /// order.
+    /// order. With `usize::MAX`, it returns all.
     ///
     /// `key` is one of the message's keys, or the unique key that a RocketMQ client gave it. The
     /// messages were stored from `begin_ms` to `end_ms`, both included, in milliseconds since the
@@ -596,7 +548,8 @@ impl ReadableStore {
         found.retain(|job| job.record().may_be_stored_within(begin_ms, end_ms, now_ms));
         let limit = self.end_for_reads().map_or(u64::MAX, |end| end.limit(0));
         let times = (begin_ms, end_ms);
-        let search = Search { topic, key, kind, times, max_messages, limit };
+        let deleted = &*reading.deletions.now();
+        let search = Search { topic, key, kind, times, max_messages, limit, deleted };
         found.extend(search.run(reading)?);
         found.order_by(MessageView::physical_offset);
         found.dedup_by_key(|message| message.physical_offset());
@@ -620,7 +573,9 @@ impl ReadableStore {
             return Ok(Some(message).filter(|message| message.topic() == topic));
         }
         if let Some(later) = self.later_record(id)? {
-            return Ok(Some(later).filter(|later| Identity::of(&later.record()).topic == topic));
+            let job = Identity::of(&later.record());
+            let is_of_topic = job.topic == topic && !self.is_deleted(&job);
+            return Ok(is_of_topic.then_some(later));
         }
         KeyKind::find_id(|kind| self.search_jobs(topic, id, kind, 0, i64::MAX, 1))
     }
@@ -682,14 +637,5 @@ impl ReadableStore {
         check_topic(topic)?;
         check_queue_id(queue_id)?;
         Ok(reading)
-    }
-
-    /// The queues. If another process writes them, looks for new ones first.
-    fn queues_now(&self) -> Result<&ConsumeQueues> {
-        let reading = self.reading_now()?;
-        if let WrittenBy::OtherProcess(follower) = &self.written_by {
-            follower.look_for_queues()?;
-        }
-        Ok(&reading.queues)
     }
 }

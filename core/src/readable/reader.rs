@@ -5,8 +5,8 @@ use std::ops::Deref;
 use std::path::Path;
 use std::sync::Arc;
 
-use cairnlog_log::MessageView;
 use cairnlog_log::internals::{LogFollower, paths_of, read_checkpoint};
+use cairnlog_log::{MessageView, ReadableLog};
 
 use super::ReadableStore;
 use crate::delivery::read::{Follower, KeyKind, Reading, Source};
@@ -29,8 +29,9 @@ use crate::types::status::Status;
 ///
 /// A reader takes no lock, creates no file and changes nothing, so the right to read the directory
 /// is enough. Each call sees what the writer has stored by then. It sees a record in the log as
-/// soon as the record is complete. It sees a message in a queue when the writer has dispatched it;
-/// in a store with [`FlushMode::Sync`](crate::FlushMode::Sync) the message is durable by then.
+/// soon as the record is complete. It sees the message in its queue then, too, also if the writer
+/// was killed or has turned the queues off. In a store with
+/// [`FlushMode::Sync`](crate::FlushMode::Sync), the message must be durable for that.
 ///
 /// On Linux, the writer wakes the calls that wait. They also poll, every 0.2 ms at first. While the
 /// log does not grow, the interval doubles, up to 50 ms.
@@ -46,7 +47,7 @@ use crate::types::status::Status;
 ///   skips only messages that the log does not have. But if the reader has found the queue so and
 ///   no writer has the store open, a call that needs these files fails with [`Status::Corruption`].
 ///   A tail first waits for a writer as long as its timeout allows.
-/// - The store has no queues, because its writer has `consume_queue_enable` off. The calls that
+/// - The store never had queues, because its writer has `consume_queue_enable` off. The calls that
 ///   read or list queues fail with [`Status::Corruption`], as if their files were lost. A tail of a
 ///   queue first waits as long as its timeout allows, because a later writer can build them. Scans,
 ///   tails of topics and searches by key or id read the log, and work.
@@ -98,6 +99,13 @@ impl StoreReader {
         self.follower.accept_lost_queues();
     }
 
+    /// The queue offset at which a queue ended when its topic was deleted, or 0.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn end_of_deleted(&self, topic: &str, queue_id: i32) -> u64 {
+        self.readable.reading.as_ref().map_or(0, |reading| reading.end_of_deleted(topic, queue_id))
+    }
+
     /// The files as a process of a shared store reads them. Unlike a reader, it has no queues if
     /// the store keeps none.
     pub(crate) fn of_shared(
@@ -136,10 +144,17 @@ impl StoreReader {
         let source = Source::Follower(Arc::clone(&follower));
         let crc = options.crc_check_on_read();
         let clock = Arc::new(SystemClock);
-        let reading = Reading { log, queues, index, source, crc, clock };
+        let local = ReadableLog::of_follower(&follower.of_log, crc);
+        let deletions = Arc::clone(&local.deletions);
+        let reading = Reading { log, queues, index, source, crc, clock, deletions };
         let options = Arc::new(options.clone());
-        let readable =
-            ReadableStore::of_follower(path, Arc::clone(&follower), reading, Arc::clone(&options));
+        let readable = ReadableStore::of_follower(
+            path,
+            Arc::clone(&follower),
+            local,
+            reading,
+            Arc::clone(&options),
+        );
         let clock = Arc::new(SystemClock);
         Self { readable, boot_id: follower.boot_id, follower, options, clock }
     }

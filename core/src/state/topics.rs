@@ -343,11 +343,6 @@ impl Topics {
         self.0.change(|table| Arc::make_mut(&mut table.deleted).fit(end_of, log_end))
     }
 
-    /// Whether a topic was ever deleted. It may have had messages since.
-    pub(crate) fn was_deleted(&self, topic: &str) -> bool {
-        self.0.read(|table| table.deleted.has_topic(topic))
-    }
-
     /// Whether a queue that ends at this queue offset has had no message since its topic was
     /// deleted.
     #[doc(hidden)]

@@ -109,8 +109,11 @@ impl Store {
     ///
     /// The topic leaves [`topics`](crate::ReadableStore::topics), and loses its number of queues,
     /// its priorities and its pauses. It also leaves the progress of each group, unless a consumer
-    /// of the group subscribes to it. A later append creates the topic anew. Its queue offsets
-    /// continue where they ended.
+    /// of the group subscribes to it. A later append creates the topic anew. Its queues begin where
+    /// the deleted ones ended.
+    ///
+    /// No read, scan or look-up returns the messages of the deleted topic. Their records stay in
+    /// the log until retention removes them, where only `read_log` and `read_at` show them.
     ///
     /// # Errors
     ///

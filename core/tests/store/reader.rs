@@ -332,7 +332,7 @@ fn stores_of_rocketmq_are_read_as_they_are() {
         let before = snapshot(&store);
         let reader = Store::open_reader(&store, &StoreOptions::default()).unwrap();
         let records = manifest["records"].as_array().unwrap();
-        let scanned = reader.scan(reader.min_offset()).unwrap();
+        let scanned = reader.scan_records(reader.min_offset()).unwrap();
         let offsets: Vec<_> =
             scanned.map(|message| message.unwrap().physical_offset().get()).collect();
         let expected: Vec<_> =

@@ -237,11 +237,6 @@ const NATIVES: &[Entry] = &[
         store_read_log(
             store: StoreHandle, from: jlong, max_messages: jint, max_bytes: jint) -> jbyte[]
     },
-    hot_native! {
-        store_copy_records(
-            store: StoreHandle, from: jlong, window_bytes: jint, scratch: ScratchAddress,
-            capacity: jint, takes_large: jboolean)
-    },
     native! { store_pin(store: StoreHandle, offset: jlong, file: jlong) -> jlong },
     native! { store_read(store: StoreHandle, request: jbyte[]) -> jbyte[] },
     native! { store_query_key(store: StoreHandle, request: jbyte[]) -> jbyte[] },

@@ -9,12 +9,12 @@ use cairnlog::{
 };
 use jni::EnvUnowned;
 use jni::objects::JClass;
-use jni::sys::{jint, jlong};
+use jni::sys::jint;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::boundary;
-use crate::handle::{Handle, ScratchAddress, StoreHandle};
-use crate::values::{physical_offset, window};
+use crate::handle::{Handle, ScratchAddress};
+use crate::values::window;
 use crate::wire::Writer;
 
 pub(crate) const PREFIX_BYTES: usize = 16;
@@ -143,30 +143,6 @@ impl<'a> Filling<'a> {
         self.head[12..16].copy_from_slice(&size(self.needed));
         self.head[16..].copy_from_slice(&(stop as i32).to_le_bytes());
     }
-}
-
-#[expect(clippy::too_many_arguments, reason = "a call of Java passes them one by one")]
-pub(crate) fn store_copy_records<'local>(
-    env: EnvUnowned<'local>,
-    _class: JClass<'local>,
-    store: StoreHandle,
-    from: jlong,
-    window_bytes: jint,
-    mut scratch: ScratchAddress,
-    capacity: jint,
-    takes_large: bool,
-) {
-    boundary::without_env(env, || {
-        let window_bytes = window(window_bytes);
-        let mut filling = Filling::new(scratch.bytes(capacity)?, takes_large)?;
-        let put = |record: RecordView<'_>, place| {
-            filling.used < window_bytes && filling.put(record, place)
-        };
-        let next = store.get()?.visit_log(physical_offset(from)?, put)?;
-        let stop = if filling.used == 0 { Stop::AtEnd } else { Stop::AtLimit };
-        filling.finish(next.to_i64(), stop);
-        Ok(())
-    });
 }
 
 /// A reader that follows a queue or a topic.

@@ -20,6 +20,7 @@ import cairnlog
 from durability.workers.judge import Delivery, Job, Judge, Position, Record
 from durability.workers.worker import GROUP, TOPIC, fails
 from harness.build_outputs import QUICK_JVM, built, c_program, java_program
+from harness.records import all_records
 from harness.seeds import seed
 from harness.systems import USES_LINUX
 
@@ -355,7 +356,7 @@ class Scenario:
         of each dead letter."""
         log, reasons = [], {}
         with cairnlog.Store.open_reader(self.store) as reader:
-            for one in reader.scan():
+            for one in all_records(reader):
                 waits = one.topic == TIMER_TOPIC
                 topic = one.property("REAL_TOPIC") if waits else one.topic
                 if topic == f"%DLQ%{self.group}":

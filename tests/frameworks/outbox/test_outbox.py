@@ -18,6 +18,7 @@ from cairnlog import JobState, Outbox, Store
 from cairnlog.prometheus import StoreCollector
 from cairnlog.testing import drain
 from databases import Database
+from harness.records import all_records
 from shop_with_outbox import SMALL, Died, failing
 
 
@@ -319,7 +320,8 @@ def test_the_store_forgets_deleted_rows(tmp_path, database):
                     outbox.append(connection, "mails", str(number))
             assert outbox.relay() == 600 and work(store) == [str(number) for number in range(600)]
             replace_all_log_files(store)
-            assert sum(it.size_bytes for it in store.scan() if it.property("CAIRN_NOTE")) < 1000
+            notes = [it.size_bytes for it in all_records(store) if it.property("CAIRN_NOTE")]
+            assert sum(notes) < 1000
         sizes.append(sum(file.stat().st_size for file in (tmp_path / "store/jobtable").iterdir()))
     assert sizes[-1] < 3 * 600 * 2 * 26, sizes
 

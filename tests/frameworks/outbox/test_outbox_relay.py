@@ -9,6 +9,7 @@ import pytest
 
 from cairnlog import JobState, Outbox, Store
 from databases import new_database
+from harness.records import all_records
 from shop_with_outbox import SMALL, failing
 from test_outbox import add, relay_and_die, replace_all_log_files, rows, work
 
@@ -25,7 +26,7 @@ def copy_of(database, store, directory):
 
 def remembered(store, ids):
     replace_all_log_files(store)
-    notes = "".join(it.text() for it in store.scan() if it.property("CAIRN_NOTE") == "outbox")
+    notes = "".join(it.text() for it in all_records(store) if it.property("CAIRN_NOTE") == "outbox")
     return [id for id in ids if id in notes]
 
 

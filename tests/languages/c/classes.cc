@@ -150,9 +150,9 @@ int main(int argc, char **argv) {
     timed.delay = {};
     const auto waits = store.append(timed).physical_offset;
     const auto due = std::to_string(cairnlog::detail::since_epoch(*timed.deliver_at));
+    CHECK(store.read_at(waits).property("TIMER_DELIVER_MS") == due);
     for (const auto &message : store.messages()) {
-        const bool is_waiting = message.get().physical_offset == waits;
-        CHECK(!is_waiting || message.property("TIMER_DELIVER_MS") == due);
+        CHECK(message.get().physical_offset != waits);
     }
     cairnlog::Message once{"orders", "1 kiwi"};
     once.unique_key = "order-42";

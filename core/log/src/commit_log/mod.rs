@@ -90,8 +90,8 @@ pub use message_view::BorrowedMessage;
 pub(crate) use presence::paths_of;
 pub(crate) use read_only::check_locations;
 pub use read_only::{open_listed, open_log, open_read_only};
+pub(crate) use reads::read_log;
 pub use reads::{Batch, read_at};
-pub(crate) use reads::{read_log, visit_log};
 pub use records::{LogItem, Records};
 pub use scan::SavePosition;
 pub use scan::{

@@ -4,11 +4,10 @@
 use std::sync::Arc;
 
 use super::lookup::{layout_at, no_record_begins};
-use super::message_view::{MessageView, view};
+use super::message_view::MessageView;
 use super::scan::{check_range, open_scan};
-use crate::files::codec::RecordView;
 use crate::files::codec::record::{CrcCheck, RecordLayout};
-use crate::files::mapped::{MappedFileQueue, Pin, Place};
+use crate::files::mapped::{MappedFileQueue, Pin};
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
@@ -75,17 +74,6 @@ fn walk_log(
             None => return Ok(end.unwrap_or(scan.offset())),
         }
     }
-}
-
-/// Like [`walk_log`], for a caller that keeps no message. That saves two atomic operations.
-#[inline(always)]
-pub(crate) fn visit_log(
-    queue: &Arc<MappedFileQueue>,
-    from: PhysicalOffset,
-    crc: CrcCheck,
-    mut see: impl FnMut(RecordView<'_>, Place) -> bool,
-) -> Result<PhysicalOffset> {
-    walk_log(queue, from, crc, |pin, layout| see(view(pin, layout), pin.place()))
 }
 
 /// Reads messages from a physical offset on. Returns at most `max_messages`, and at most

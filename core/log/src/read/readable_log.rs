@@ -15,9 +15,8 @@ use crate::commit_log::{
     self, Batch, Deletions, FollowLog, MessageView, Scan, ScanContext, check_range,
 };
 use crate::files::clock::{Clock, SystemClock};
-use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
-use crate::files::mapped::{MappedFileQueue, Place};
+use crate::files::mapped::MappedFileQueue;
 use crate::filter::Selection;
 use crate::followers::HeldNames;
 use crate::options::Role;
@@ -141,17 +140,6 @@ impl ReadableLog {
         let found =
             commit_log::read_log(self.files_now()?, from, max_messages, max_bytes, self.crc);
         self.or_closed(found, |batch| !batch.messages().is_empty())
-    }
-
-    /// This is not generic, so that the checks of a record are compiled into its loop.
-    #[doc(hidden)]
-    pub fn visit_log(
-        &self,
-        from: PhysicalOffset,
-        see: &mut dyn FnMut(RecordView<'_>, Place) -> bool,
-    ) -> Result<PhysicalOffset> {
-        let next = commit_log::visit_log(self.files_now()?, from, self.crc, see);
-        self.or_closed(next, |next| *next > from)
     }
 
     /// Returns an iterator over the messages of the log, from the record at a physical offset on.

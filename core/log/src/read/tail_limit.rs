@@ -104,7 +104,7 @@ impl LogFollower {
 
     /// Whether the page cache can be the one that the last writer has used. It is not if the
     /// machine was rebooted, the disk was mounted again, or the store was copied.
-    pub(super) fn may_have_same_cache(&self, known: &Checkpoint) -> bool {
+    pub fn may_have_same_cache(&self, known: &Checkpoint) -> bool {
         let is_of_this_boot = |notes: Notes| {
             let is_unknown = [0, UNTRUSTED_CACHE].contains(&notes.boot_id);
             !notes.copied && (is_unknown || self.boot_id.is_none_or(|id| id == notes.boot_id))

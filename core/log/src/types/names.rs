@@ -57,7 +57,7 @@ pub(crate) const LEAST_INTERNAL_TOPIC_BYTES: usize = SCHEDULE_TOPIC.len();
 /// Whether a topic has no messages for programs. It has messages that are not due or not committed,
 /// or records that the store or a broker writes for itself. Other names with RocketMQ's prefixes
 /// can be topics of a program.
-pub(crate) fn is_internal_topic(topic: &[u8]) -> bool {
+pub fn is_internal_topic(topic: &[u8]) -> bool {
     const NAMES: [&str; 8] = [
         SCHEDULE_TOPIC,
         TIMER_TOPIC,

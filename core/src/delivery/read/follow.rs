@@ -54,6 +54,7 @@ impl Follower {
             index_look: Mutex::default(),
             known_groups: Mutex::default(),
             lacking: QueueGaps::default(),
+            undispatched: Default::default(),
             poller: TailPoller::default(),
             lost: OnceLock::new(),
             queue_check: QueueCheck::default(),

@@ -115,15 +115,18 @@ impl Reading {
 
     /// Whether reading a queue at a queue offset returns a message or continues after a gap.
     pub(super) fn brings(&self, topic: &str, queue_id: i32, index: u64) -> Result<bool> {
-        let Some(queue) = self.queue(topic, queue_id)? else {
-            return Ok(false);
+        let dispatched = self.dispatched_to()?;
+        let queue = self.queue(topic, queue_id)?;
+        let range = queue.as_ref().map(|queue| queue.range()).unwrap_or_default();
+        let Some(queue) = queue.filter(|_| index < range.end) else {
+            let Some(dispatched) = dispatched else { return Ok(false) };
+            return Ok(index < dispatched.range(topic, queue_id, range)?.end);
         };
-        let range = queue.range();
         if index < range.start {
             return Ok(!self.will_come(&queue, index..range.start)?);
         }
-        if index >= range.end || queue.has(index)? {
-            return Ok(index < range.end);
+        if queue.has(index)? {
+            return Ok(true);
         }
         match self.index_after_gap(&queue, index, &queue.read(index, 1)?)? {
             Some(next) => Ok(!self.will_come(&queue, index..next)?),

@@ -17,7 +17,9 @@ mod tail_poller;
 mod tail_rules;
 mod time_hint;
 mod topic;
+mod undispatched;
 mod unindexed;
+mod visible;
 mod wait;
 
 pub use async_tail::AsyncTail;
@@ -38,7 +40,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::{KnownEnds, LogFollower, layout_at};
+use cairnlog_log::internals::{Deletions, KnownEnds, LogFollower, layout_at};
 
 use gap::QueueGaps;
 use tail_keys::TailKeys;
@@ -206,6 +208,7 @@ pub(crate) struct Reading {
     /// Whether reads check the CRC of a message.
     pub(crate) crc: CrcCheck,
     pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) deletions: Arc<dyn Deletions>,
 }
 
 /// The process that writes the queues.
@@ -227,6 +230,7 @@ pub(crate) struct Follower {
     tail_keys: TailKeys,
     known_groups: Mutex<follow::KnownGroups>,
     lacking: QueueGaps,
+    undispatched: undispatched::Undispatched,
     poller: TailPoller,
     /// Not set until a call needs to know where a queue ends.
     lost: OnceLock<lost_queues::LostQueues>,
@@ -260,9 +264,9 @@ struct Filling {
 }
 
 impl Reading {
-    /// Reads messages of a queue, starting at a queue offset. Finds everything that was appended
-    /// before the call.
-    pub(crate) fn read(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
+    /// Reads messages through the files of a queue, starting at a queue offset. At their end, it
+    /// first lets the store dispatch what was appended before the call.
+    pub(crate) fn read_files(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
         if let Source::Follower(follower) = &self.source {
             let of_leader = follower.leader().and_then(|leader| leader.read_here(request));
             if let Some(batch) = of_leader.or_else(|| self.read_unchanged(follower, request)) {
@@ -271,15 +275,8 @@ impl Reading {
         }
         let before = self.dispatched();
         let batch = self.read_dispatched(request)?;
-        let is_at_end = matches!(
-            batch.outcome,
-            ReadOutcome::NoMatchedLogicQueue
-                | ReadOutcome::NoMessageInQueue
-                | ReadOutcome::OffsetOverflowOne
-                | ReadOutcome::OffsetOverflowBadly
-        );
         // The dispatcher may have written the message to its queue since the first read.
-        if is_at_end && (self.refresh() || self.dispatched() != before) {
+        if batch.is_at_end() && (self.refresh() || self.dispatched() != before) {
             return self.read_dispatched(request);
         }
         Ok(batch)
@@ -359,7 +356,7 @@ impl Reading {
         request: &ReadRequest<'_>,
     ) -> Result<QueueBatch> {
         let wanted = request.max_messages as u64;
-        let max = SCANNED_UNITS.max(wanted).min(range.end - offset);
+        let max = request.max_units().min(range.end - offset);
         // The unit after the wanted ones shows that the batch is full. If a filter leaves out
         // messages, the loop below reads more units.
         let first = wanted.saturating_add(1).max(FIRST_UNITS).min(max);
@@ -649,7 +646,7 @@ impl Reading {
 
     /// The queue offset after the last message of a queue, also if that is not dispatched yet.
     pub(crate) fn end(&self, topic: &str, queue_id: i32) -> Result<u64> {
-        let end = self.queue(topic, queue_id)?.map_or(0, |queue| queue.range().end);
+        let end = self.range(topic, queue_id)?.map_or(0, |range| range.end);
         Ok(self.appended_end(topic, queue_id, end))
     }
 
@@ -750,7 +747,10 @@ impl Reading {
             return Ok(None);
         };
         let message = self.message_at(offset.get())?;
-        Ok(message.filter(|message| message.offset_message_id().eq_ignore_ascii_case(id)))
+        Ok(message.filter(|message| {
+            message.offset_message_id().eq_ignore_ascii_case(id)
+                && !self.deletions.now().has_record(&message.record())
+        }))
     }
 
     /// The message whose record begins at this physical offset. `None` if no record does.
@@ -789,6 +789,18 @@ impl Reading {
 }
 
 impl QueueBatch {
+    /// Whether the read began at or after the end of its queue.
+    #[inline]
+    fn is_at_end(&self) -> bool {
+        matches!(
+            self.outcome,
+            ReadOutcome::NoMatchedLogicQueue
+                | ReadOutcome::NoMessageInQueue
+                | ReadOutcome::OffsetOverflowOne
+                | ReadOutcome::OffsetOverflowBadly
+        )
+    }
+
     /// Returns `outcome`, or `Found` if the batch already has messages.
     fn unless_found(&self, outcome: ReadOutcome) -> ReadOutcome {
         if self.messages.is_empty() { outcome } else { ReadOutcome::Found }

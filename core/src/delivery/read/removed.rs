@@ -9,6 +9,7 @@ use super::{Reading, Source};
 use crate::filter::Filter;
 use crate::indexes::consume_queue::ConsumeQueue;
 use crate::runtime::error::{Error, Result};
+use crate::types::names::is_internal_topic;
 use crate::types::status::Status;
 
 /// What became of the messages that a tail has not returned, in the order of severity.
@@ -66,12 +67,14 @@ impl Reading {
             }
         };
         for known in queues {
-            if unread.queue_id.is_some_and(|id| id != known.queue_id()) {
+            let is_hidden = unread.topic.is_none() && is_internal_topic(known.topic().as_bytes());
+            if is_hidden || unread.queue_id.is_some_and(|id| id != known.queue_id()) {
                 continue;
             }
             // In another process, this looks at the files of the queue again.
             let queue = self.queue(known.topic(), known.queue_id())?.unwrap_or(known);
-            let gone = 0..queue.first_kept(removed.end)?;
+            let first = self.end_of_deleted(queue.topic(), queue.queue_id());
+            let gone = first..queue.first_kept(removed.end)?;
             loss = loss.max(self.loss_in_queue(&queue, gone, removed.start, unread.filter)?);
             if loss == Loss::Certain {
                 break;

@@ -12,6 +12,7 @@ use super::{Follower, Reading, Source};
 use crate::collections::OrderedMap;
 use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
+use crate::files::config::deleted::DeletedTopics;
 use crate::indexes::index::{Index, KeyQuery};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
@@ -28,6 +29,7 @@ pub(crate) struct Search<'a> {
     pub(crate) max_messages: usize,
     /// The physical offset from which on the writer does not show messages yet.
     pub(crate) limit: u64,
+    pub(crate) deleted: &'a DeletedTopics,
 }
 
 /// Messages by their physical offsets.
@@ -74,6 +76,7 @@ impl Search<'_> {
     fn is_wanted(&self, record: &RecordView<'_>, now_ms: i64) -> bool {
         self.topic.is_none_or(|topic| topic.as_bytes() == record.topic_bytes())
             && has_key(record, &self.query(&record.topic(), now_ms), self.kind)
+            && !self.deleted.has_record(record)
     }
 
     /// Whether to search on after so many messages.
@@ -150,6 +153,7 @@ impl Search<'_> {
         let mut count = 0;
         let broken = index.query(&query, |offset| {
             match reading.message_at(offset)? {
+                Some(message) if self.deleted.has_record(&message.record()) => {}
                 Some(message) if has_key(&message.record(), &query, self.kind) => {
                     found.insert(offset, message);
                     count += 1;

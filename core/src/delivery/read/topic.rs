@@ -53,8 +53,8 @@ impl Reading {
     /// Whether a topic has a queue that is not in the list, or one that brings something at its
     /// offset.
     fn topic_brings(&self, topic: &str, queues: &[(i32, QueueOffset)]) -> Result<bool> {
-        for queue in self.queues_of(topic)? {
-            let known = queues.iter().find(|(queue_id, _)| *queue_id == queue.queue_id());
+        for listed in self.queue_ids(topic)? {
+            let known = queues.iter().find(|(queue_id, _)| *queue_id == listed);
             let Some((queue_id, offset)) = known else {
                 return Ok(true);
             };

@@ -1,9 +1,11 @@
 //! Scans that jump through queues and key index. `model.rs` compares them with a list of messages,
 //! `costs.rs` counts what they read, and `unlisted.rs` has the records that these files lack.
+//! `visible.rs` compares all ways to read with the messages that a program must see.
 
 mod costs;
 mod model;
 mod unlisted;
+mod visible;
 
 use cairnlog_log::internals::RECORDS_READ;
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use super::{open_reader, scene, write_checkpoint};
 use crate::replication::ManualSlave;
 use crate::tests::scene::{OpenShared, Random, Scene, eventually, wait_for_queues};
-use crate::types::names::{BLOCK_INDEX_DIRECTORY, SCHEDULE_TOPIC};
+use crate::types::names::{BLOCK_INDEX_DIRECTORY, SCHEDULE_TOPIC, is_store_topic};
 use crate::{
     Compression, EncodedBatch, Filter, Message, MessageView, PhysicalOffset, ReadableStore, Role,
     ScanOptions, Store, encode_batch,
@@ -53,7 +53,7 @@ impl Listed {
         let low = options.from_offset;
         let high = options.until;
         let (low, high) = if options.reverse { (high, low) } else { (low, high) };
-        options.topic.is_none_or(|topic| topic == self.topic)
+        options.topic.map_or(!is_store_topic(&self.topic), |topic| topic == self.topic)
             && options.queue_id.is_none_or(|queue_id| queue_id == self.queue_id)
             && options.filter.as_ref().is_none_or(|tag| Some(tag.to_string()) == self.tag)
             && options.key.is_none_or(|key| self.keys.iter().any(|own| own == key))

@@ -190,7 +190,9 @@ fn a_scheduled_job_is_found_by_its_unique_key() {
     check_each_role(&scene, |store| {
         for reverse in [false, true] {
             let options = ScanOptions::new().key("welcome").reverse(reverse);
-            assert_eq!(offsets(store, &options), [placed]);
+            assert_eq!(offsets(store, &options), []);
+            assert_eq!(offsets(store, &options.clone().all_records()), [placed]);
+            assert_eq!(offsets(store, &options.clone().topic("rmq_sys_wheel_timer")), [placed]);
             assert_eq!(offsets(store, &options.topic("mails")), []);
         }
     });

@@ -144,10 +144,9 @@ impl Run {
             let from = master.max_offset().get();
             run(master, self.setup)?;
             let mut starts = Vec::new();
-            master.visit_log(PhysicalOffset::new(from).max(master.min_offset()), |record, _| {
-                starts.push(record.physical_offset().get());
-                true
-            })?;
+            for record in master.scan_records(PhysicalOffset::new(from).max(master.min_offset()))? {
+                starts.push(record?.physical_offset().get());
+            }
             let copied =
                 if index == phase { starts.len() * percent as usize / 100 } else { usize::MAX };
             let end = starts.get(copied).copied().unwrap_or(master.max_offset().get());

@@ -200,12 +200,14 @@ impl<'a> Expected<'a> {
                 assert!(self.answer("scan_with", found).is_none(), "{self}: the log is shorter");
             }
         }
-        self.compare("scan", |_| true, store.scan(first).and_then(Iterator::collect));
+        self.compare("scan", Original::is_message, store.scan(first).and_then(Iterator::collect));
         let pears = |it: &Original| it.topic == "pears";
         let of_topic = store.scan_with(&ScanOptions::new().topic("pears").from_offset(first));
         self.compare("scan of a topic", pears, of_topic.and_then(Iterator::collect));
         for options in [ScanOptions::new().reverse(true), ScanOptions::new().topic("pears")] {
-            let is_asked = |it: &Original| options.topic.is_none_or(|topic| it.topic == topic);
+            let is_asked = |it: &Original| {
+                it.is_message() && options.topic.is_none_or(|topic| it.topic == topic)
+            };
             let found = store.scan_with(&options).and_then(Iterator::collect);
             self.compare("scan_with", is_asked, found);
             self.check_skipping_scan(store, &options.clone().on_damage(OnDamage::Skip), is_asked);
@@ -227,7 +229,7 @@ impl<'a> Expected<'a> {
         let Some(mut scan) = self.answer("unpack", store.scan_with(&options)) else { return };
         let found: Result<Vec<_>> = scan.by_ref().collect();
         let Some(found) = self.answer("unpack", found) else { return };
-        for original in &self.required {
+        for original in self.required.iter().filter(|it| it.is_message()) {
             let start = PhysicalOffset::new(original.range.start);
             let own = found.iter().filter(|it| it.physical_offset() == start);
             let bodies: Vec<_> = own.map(MessageView::body).collect();

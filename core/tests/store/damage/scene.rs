@@ -41,6 +41,13 @@ pub(super) struct Original {
     pub(super) unpacked: Vec<Vec<u8>>,
 }
 
+impl Original {
+    /// Whether a scan of all topics returns it.
+    pub(super) fn is_message(&self) -> bool {
+        self.topic != "rmq_sys_wheel_timer"
+    }
+}
+
 pub(super) struct SavedFile {
     /// The bytes before the zeros at its end.
     pub(super) used: Vec<u8>,

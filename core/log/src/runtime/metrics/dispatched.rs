@@ -1,7 +1,7 @@
 //! How far the queues and the key index are written, as one word of the file `metrics`.
 //!
 //! The word can be damaged, or left from an earlier writer, and has no room for a checksum of its
-//! own. So a reader uses it only if it agrees with the end of the log, or with the key index.
+//! own. So a reader uses it only if it agrees with the log, or with the key index.
 
 use crate::sys::crc;
 
@@ -32,7 +32,9 @@ impl Dispatched {
         (self.0 >> OFFSET_BITS == tag_of(self.offset(), index_end)).then_some(self.offset())
     }
 
-    fn offset(self) -> u64 {
+    /// The physical offset before which the queues have all records, if the word is intact.
+    #[must_use]
+    pub fn offset(self) -> u64 {
         self.0 & MAX_OFFSET
     }
 }

@@ -416,7 +416,7 @@ impl Membership {
         let request = ReadRequest::new(&queue.0, queue.1, from)
             .max_messages(max_messages)
             .filter(filter.clone());
-        self.reading.read(&request)
+        self.reading.read_files(&request)
     }
 
     /// The messages that the member has taken, and that may run.

@@ -15,9 +15,8 @@ import java.util.stream.Stream;
  * messages. {@link #next(Duration)} waits for new messages instead. Messages that you have read
  * stay valid.
  *
- * <p>The whole log has more than consumers see. A delayed message appears when it is appended, and
- * again when it is due. The message of a transaction appears at its beginning, at each question to
- * the checker, and at its commit. The store's own messages appear, too.
+ * <p>A delayed message appears when it is due, and that of a transaction at its commit. The store's
+ * own records appear only if you name their topic.
  */
 public final class LogScan implements Iterator<MessageView>, Iterable<MessageView>, AutoCloseable {
   private final RecordSource source;

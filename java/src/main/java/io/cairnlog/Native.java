@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 450811571;
+  static final int ABI_VERSION = 1184429896;
 
   private Native() {}
 
@@ -71,9 +71,6 @@ final class Native {
   static native byte[] storeReadAt(long store, long offset);
 
   static native byte[] storeReadLog(long store, long from, int maxMessages, int maxBytes);
-
-  static native void storeCopyRecords(
-      long store, long from, int windowBytes, long scratch, int capacity, boolean takesLarge);
 
   static native long storePin(long store, long offset, long file);
 

@@ -32,15 +32,13 @@ final class RecordSource {
 
   private static final int MAX_WINDOW_BYTES = 1 << 20;
 
-  private static final int MAX_LARGE_MESSAGES = 256;
-
   final ReadableStore store;
   final Parking.Parked parked = new Parking.Parked();
 
   /** The engine's tail. Null for the log. */
   private final @Nullable NativeHandle tail;
 
-  /** Null unless this is a scan with options. */
+  /** Null for a tail. */
   private @Nullable ScanReads scan;
 
   /** The topic of the queue that is read. Null if offsets are physical. */
@@ -75,11 +73,12 @@ final class RecordSource {
   /** Reads the log. */
   RecordSource(ReadableStore store, long from) {
     this(store, null, null, Message.ANY_QUEUE, from);
+    this.scan = new ScanReads(store, ScanOptions.defaults());
   }
 
   /** Reads the log with options. */
   RecordSource(ReadableStore store, ScanReads scan) {
-    this(store, scan.start());
+    this(store, null, null, Message.ANY_QUEUE, scan.start());
     this.scan = scan;
   }
 
@@ -284,11 +283,6 @@ final class RecordSource {
         scan.copy(opened, nextOffset, windowBytes, scratch, takesLarge);
         return;
       }
-      if (tail == null) {
-        Native.storeCopyRecords(
-            opened, nextOffset, windowBytes, scratch.address(), scratch.capacity(), takesLarge);
-        return;
-      }
       long pointer = tail.enter();
       try {
         Native.tailCopyRecords(
@@ -306,8 +300,6 @@ final class RecordSource {
     MessageBatch batch;
     if (scan != null) {
       batch = scan.batch(nextOffset, windowBytes);
-    } else if (tail == null) {
-      batch = store.readLog(nextOffset, MAX_LARGE_MESSAGES, windowBytes);
     } else {
       NativeHandle.Call<byte[]> next = pointer -> Native.tailNext(pointer, windowBytes);
       batch = store.callBriefly(opened -> MessageBatch.take(tail.call(next)));

@@ -7,9 +7,9 @@ import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * The native calls of a scan with options. Each passes the options and the offset. The store keeps
- * the engine's scan between them if it can; see kept_scans.rs. So a scan has no native object,
- * keeps no file mapped, and needs no closing unless it has a name.
+ * The native calls of a scan. Each passes the options and the offset. The store keeps the engine's
+ * scan between them if it can; see kept_scans.rs. So a scan has no native object, keeps no file
+ * mapped, and needs no closing unless it has a name.
  */
 final class ScanReads {
   private final ReadableStore store;

@@ -43,6 +43,29 @@ class CursorTest extends StoreTestCase {
     return bodies;
   }
 
+  @Test
+  void scansAndCursorsHaveOnlyMessages() {
+    try (CairnStore store = openSmall()) {
+      byte[] large = new byte[2000];
+      for (byte[] body : List.of(new byte[1], large)) {
+        store.append(Message.builder(TOPIC, body).keys("k").build());
+        try (Transaction transaction = store.beginTransaction(Message.of(TOPIC, body))) {
+          transaction.rollback();
+        }
+      }
+      List<Integer> sizes = new ArrayList<>();
+      store.scan().forEach(message -> sizes.add(message.body().length));
+      assertEquals(List.of(1, 2000), sizes);
+      try (MessageCursor cursor = store.cursor()) {
+        assertTrue(cursor.next() && cursor.next());
+        assertFalse(cursor.next());
+      }
+      try (MessageBatch found = store.queryKey(TOPIC, "k")) {
+        assertEquals(2, found.size());
+      }
+    }
+  }
+
   private static void assertShows(List<byte[]> bodies, MessageCursor cursor, boolean isQueue) {
     try (cursor) {
       for (int number = 0; number < bodies.size(); number++) {
