@@ -773,7 +773,8 @@ public:
     }
 
     // The main fields of the present message. This decompresses the body, too, which is NULL if
-    // that fails. Like the methods below, it throws std::out_of_range unless next has returned true.
+    // that fails. Like the methods below, it throws std::out_of_range unless next has returned
+    // true.
     const cairn_cursor_message &message() const {
         if (present().body.data == nullptr) {
             messages_[index_].body = view().body;

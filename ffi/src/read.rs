@@ -186,8 +186,8 @@ pub struct cairn_message_view {
     /// The topic.
     pub topic: cairn_str,
     /// The body that was appended. If it is stored compressed, the call that fills the view
-    /// decompresses it. If that fails, `data` is NULL, and the call fills all other fields and gives
-    /// `CAIRN_STATUS_CORRUPTION`. The other messages stay readable.
+    /// decompresses it. If that fails, `data` is NULL, and the call fills all other fields and
+    /// gives `CAIRN_STATUS_CORRUPTION`. The other messages stay readable.
     pub body: cairn_bytes,
     /// The tag. Empty if there is none.
     pub tag: cairn_str,

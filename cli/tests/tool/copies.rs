@@ -67,8 +67,9 @@ fn a_copy_has_all_that_a_record_has() {
     }
     let (_directory, store) = new_store();
     let input = json!({
-        "topic": "T", "body_base64": "eF4zMlAoSE0sKtZRMBrSLADSnjo1", "sys_flag": 0x301, "reconsume_times": 3,
+        "topic": "T", "body_base64": "eF4zMlAoSE0sKtZRMBrSLADSnjo1", "sys_flag": 0x301,
         "born_host": "[2001:db8::1]:77", "prepared_transaction_offset": 5, "flag": 9,
+        "reconsume_times": 3,
     });
     let arguments = ["append", &store, "--format", "jsonl", "--segment-size", "64K"];
     stdout_of(&run_with_input(&arguments, format!("{input}\n").as_bytes()));

@@ -24,7 +24,8 @@ fn main() -> cairnlog::Result<()> {
     let worker = store.consumer("senders", mails)?;
     loop {
         for job in worker.poll(1, Duration::from_secs(1))? {
-            if let Err(failure) = send(&String::from_utf8_lossy(job.message().body())) {
+            let address = job.message().text().map_err(|error| error.to_string());
+            if let Err(failure) = address.and_then(|address| send(&address)) {
                 job.note_error(&failure);
                 worker.retry_later(&job)?;
             } else {

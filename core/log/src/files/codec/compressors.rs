@@ -228,7 +228,8 @@ mod tests {
     fn an_empty_block_does_not_end_a_frame_of_lz4() {
         let frame = bytes(BY_ROCKETMQ[0].1);
         let (head, block) = frame[..frame.len() - 4].split_at(7);
-        let cut = [head, block, &[0, 0, 0, 0x80]].concat();
+        let empty_block = [1, 0, 0, 0, 0];
+        let cut = [head, block, &empty_block].concat();
         assert!(content(&cut, 0x101, None).is_err());
         let whole = [&cut, block, &[0; 4]].concat();
         assert_eq!(*content(&whole, 0x101, None).unwrap(), *"20 pears, ".repeat(40).as_bytes());
