@@ -1140,8 +1140,8 @@ typedef struct cairn_message_view {
     // The topic.
     struct cairn_str topic;
     // The body that was appended. If it is stored compressed, the call that fills the view
-    // decompresses it. If that fails, `data` is NULL, and the call fills all other fields and gives
-    // `CAIRN_STATUS_CORRUPTION`. The other messages stay readable.
+    // decompresses it. If that fails, `data` is NULL, and the call fills all other fields and
+    // gives `CAIRN_STATUS_CORRUPTION`. The other messages stay readable.
     struct cairn_bytes body;
     // The tag. Empty if there is none.
     struct cairn_str tag;

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use engine::{Error, Following, MessageView, Origin, Result, Scan, Status, StoreHandle};
+use engine::{Error, Following, MessageView, Origin, PhysicalOffset, Result, Status, StoreHandle};
 
 use crate::arguments::{invalid, null_argument, physical_offset, queue_offset, wait_limit};
 use crate::body::uncompressed_body;
@@ -105,13 +105,23 @@ impl cairn_cursor {
         Ok(())
     }
 
-    fn commit(&self, commit: &dyn Fn(&Scan) -> Result<()>) -> Result<()> {
+    /// Commits up to an offset, or else all that the cursor has returned.
+    fn commit(&self, offset: Option<PhysicalOffset>) -> Result<()> {
         let _inside = self.fence.enter();
         self.check()?;
         match &self.following {
-            Following::Topic(scan) => commit(scan),
+            Following::Topic(scan) => {
+                let end = self.held_back.front().map_or(scan.offset(), |it| it.physical_offset());
+                match offset {
+                    Some(offset) if offset > end && scan.held_name().is_some() => {
+                        Err(Error::new(Status::OffsetOutOfRange, "the cursor has not read so far")
+                            .expected(format!("at most {end}"), offset))
+                    }
+                    _ => scan.commit_at(offset.unwrap_or(end)),
+                }
+            }
             #[cfg(not(cairnlog_lite))]
-            Following::Queue(_) => Err(Scan::refusal_to_commit()),
+            Following::Queue(_) => Err(engine::Scan::refusal_to_commit()),
         }
     }
 
@@ -397,7 +407,7 @@ pub unsafe extern "C" fn cairn_cursor_commit(
     cursor: *const cairn_cursor,
     out_error: *mut *mut cairn_error,
 ) -> cairn_status {
-    boundary!(out_error, { require!(cursor).commit(&Scan::commit) })
+    boundary!(out_error, { require!(cursor).commit(None) })
 }
 
 /// Like `cairn_cursor_commit`, only for the messages before a physical offset, such as the
@@ -415,7 +425,7 @@ pub unsafe extern "C" fn cairn_cursor_commit_to(
     boundary!(out_error, {
         let cursor = require!(cursor);
         let offset = physical_offset(offset, "offset")?;
-        cursor.commit(&|scan| scan.commit_at(offset))
+        cursor.commit(Some(offset))
     })
 }
 

@@ -139,6 +139,27 @@ static void test_a_cursor_fails_once_and_continues() {
     close_store(store);
 }
 
+static void test_a_commit_covers_no_message_that_was_held_back() {
+    cairn_append_result placed[4];
+    cairn_store *store = open_mixed("named", placed);
+    cairn_scan_options options = CAIRN_SCAN_OPTIONS_INIT;
+    options.name = CAIRN_STR("uplink");
+    cairn_cursor *cursor = nullptr;
+    cairn_cursor_message messages[8];
+    size_t count = 0;
+    CHECK_OK(cairn_cursor_open_with(store, &options, &cursor, &error));
+    CHECK_OK(cairn_cursor_next(cursor, 8, 0, messages, &count, &error));
+    CHECK(count == 1);
+    CHECK_FAILS(CAIRN_STATUS_OFFSET_OUT_OF_RANGE,
+                cairn_cursor_commit_to(cursor, placed[2].end_offset, &error));
+    CHECK_OK(cairn_cursor_commit(cursor, &error));
+    cairn_cursor_free(cursor);
+    CHECK_OK(cairn_cursor_open_with(store, &options, &cursor, &error));
+    CHECK(cairn_cursor_offset(cursor) == placed[0].end_offset);
+    cairn_cursor_free(cursor);
+    close_store(store);
+}
+
 static void test_a_cursor_limits_its_memory() {
     static uint8_t zeros[3 << 20];
     cairn_store *store = open_store(directory, "large");
@@ -171,6 +192,7 @@ int main(int argc, char **argv) {
     test_batches();
     test_a_scan_continues_and_then_fails();
     test_a_cursor_fails_once_and_continues();
+    test_a_commit_covers_no_message_that_was_held_back();
     test_a_cursor_limits_its_memory();
     return 0;
 }
