@@ -57,16 +57,20 @@ class Device:
             self.acknowledged += 1
         return None
 
-    def receive(self):
-        """Returns the number of the next reading."""
-        offset, number, filler = self.forwarder.stdout.readline().split()
+    def receive(self, line):
+        offset, number, filler = line.split()
         assert filler == FILLER
         assert self.received.setdefault(int(offset), int(number)) == int(number)
-        return int(number)
 
     def receive_all(self):
         while self.acknowledged - 1 not in self.received.values():
-            self.receive()
+            self.receive(self.forwarder.stdout.readline())
+
+    def kill_forwarder(self):
+        """The whole lines that it has written count as sent."""
+        *lines, _ = kill(self.forwarder).split(b"\n")
+        for line in lines:
+            self.receive(line)
 
     def check_size(self):
         used = 0
@@ -77,9 +81,11 @@ class Device:
 
 
 def kill(process):
+    """Returns its unread output."""
     assert process.poll() is None
     process.kill()
-    process.communicate()
+    with process:
+        return process.stdout.read()
 
 
 def main():
@@ -87,7 +93,7 @@ def main():
     chance = random.Random(os.environ.get("CAIRNLOG_SEED", "1"))
     device = Device(program, directory)
     device.receive_all()
-    kill(device.forwarder)
+    device.kill_forwarder()
     complaint = device.store(2 * MAX_BYTES // len(FILLER))
     assert b"follower uplink" in complaint, complaint
     device.check_size()
@@ -104,8 +110,8 @@ def main():
         time.sleep(chance.uniform(0, 0.002))
         kill(device.writer)
         if chance.random() < 0.5:
-            device.receive()
-            kill(device.forwarder)
+            device.receive(device.forwarder.stdout.readline())
+            device.kill_forwarder()
             device.start_forwarder()
         device.receive_all()
         device.check_size()
@@ -113,7 +119,7 @@ def main():
     assert device.store(1) is None
     device.receive_all()
     kill(device.writer)
-    kill(device.forwarder)
+    device.kill_forwarder()
 
     # A reading whose answer a kill has prevented is stored again.
     numbers = list(dict.fromkeys(device.received.values()))
