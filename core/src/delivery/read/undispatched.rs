@@ -65,6 +65,9 @@ pub(super) struct DispatchedTo<'a> {
     offset: u64,
 }
 
+/// Gets a message with its queue offsets, and decides whether to continue.
+type Visitor<'a> = dyn FnMut(&MessageView, Range<u64>) -> Result<ControlFlow<()>> + 'a;
+
 impl Part {
     fn add_record(&mut self, record: &RecordView<'_>) {
         if !record.is_queued() {
@@ -211,7 +214,7 @@ impl DispatchedTo<'_> {
         self,
         (topic, queue_id): (&str, i32),
         mut next: u64,
-        see: &mut dyn FnMut(&MessageView, Range<u64>) -> Result<ControlFlow<()>>,
+        see: &mut Visitor<'_>,
     ) -> Result<()> {
         self.with_part(&mut |part| {
             let Some(QueueRest { marks, .. }) = part.rest_of(topic, queue_id) else {
