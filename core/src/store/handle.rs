@@ -20,6 +20,7 @@ use crate::types::status::Status;
 /// A store that is open for appending and reading, or for reading only.
 #[doc(hidden)]
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "there is one for each open store")]
 pub enum StoreHandle {
     /// Open for appending and reading.
     Store(Store),
