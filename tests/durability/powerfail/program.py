@@ -11,7 +11,15 @@ from durability.powerfail.scenarios import Scenario
 from harness.build_outputs import c_program
 
 _SOURCES = Path(__file__).parent / "load"
-_FOR_THE_LOG = ("content.c", "followers.c", "log_check.c", "marks.c", "steps.c", "writeback.c", "writer.c")
+_FOR_THE_LOG = (
+    "content.c",
+    "followers.c",
+    "log_check.c",
+    "marks.c",
+    "steps.c",
+    "writeback.c",
+    "writer.c",
+)
 _FOR_QUEUES = ("group.c", "queue_check.c")
 # With these, no append fails on a slow machine.
 _TIMEOUTS = ("sync_flush_timeout_ms=10m", "page_cache_busy_timeout_ms=10m")

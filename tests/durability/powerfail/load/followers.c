@@ -24,15 +24,15 @@ static void take(const char *who, const cairn_message_view *message, struct foll
     }
     bool is_last = head.queue_offset + 1 == end->next_offset && id == end->last_id;
     if (!may_repeat || !(is_last || head.queue_offset + 1 < end->next_offset)) {
-        FAULT("%s gets message %" PRId64 " of queue %" PRId64
-              ", which does not follow the %" PRId64 " that it has had",
+        FAULT("%s gets message %" PRId64 " of queue %" PRId64 ", which does not follow the %" PRId64
+              " that it has had",
               who, head.queue_offset, head.queue_id, end->next_offset);
     }
 }
 
 // Reads to the end without a wait, and returns the new state of the follower.
-[[maybe_unused]] static struct follower read_all(const char *who, cairn_cursor *cursor, struct follower follower,
-                                bool may_repeat) {
+[[maybe_unused]] static struct follower read_all(const char *who, cairn_cursor *cursor,
+                                                 struct follower follower, bool may_repeat) {
     size_t count = 0;
     do {
         cairn_cursor_message messages[MAX_READ];

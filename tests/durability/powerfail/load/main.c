@@ -63,7 +63,8 @@ int main(int argc, char **argv) {
     bool only_checks = argc == 5 && strcmp(argv[4], "check") == 0;
     bool only_follows = argc == 5 && strcmp(argv[4], "follow") == 0;
     if (!only_checks && !only_follows && argc != 6) {
-        fprintf(stderr, "usage: %s STORE OPTIONS MARKS check|follow|write|without-flush [SEED]\n", *argv);
+        fprintf(stderr, "usage: %s STORE OPTIONS MARKS check|follow|write|without-flush [SEED]\n",
+                *argv);
         return 2;
     }
     const char *options = argv[2];
