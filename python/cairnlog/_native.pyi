@@ -450,8 +450,8 @@ class Tail:
     """An iterator over the messages of a queue, or of all queues of a topic, from `Store.tail`.
     At the end it waits for more.
 
-    If it stopped because the time ran out, you can continue it later. It skips messages that
-    retention removed. Threads can share it: each message goes to one of them.
+    If it stopped because the time ran out, you can continue it later. Threads can share it:
+    each message goes to one of them.
     """
     @property
     def offset(self) -> int:
@@ -1624,8 +1624,9 @@ class ReadableStore:
               those that begin at or after it; default None
           reverse: whether the newest message comes first. Such a scan cannot wait. Without
               `until`, it ends at the oldest message that the log still has; default False
-          durable: whether the scan ends where the log is synced, in each flush mode. It
-              starts no sync; default False
+          durable: whether the scan ends where the log is synced, in each flush mode. It asks
+              the writer for no sync. If no writer lives, it syncs the files itself; default
+              False
           on_damage: "fail" raises CorruptionError at a damaged record, and stays there.
               "skip" continues with the next intact one, lists the range in `skipped`, and
               logs a warning; default "fail"
@@ -1656,18 +1657,17 @@ class ReadableStore:
     ) -> Scan:
         """Returns an iterator over the log that waits at its end for new messages.
 
-          from_offset: physical offset of a record; 0 for the oldest one; default None: only
-              new messages
+          from_offset: physical offset of a record; 0 for the oldest message, or `max_offset`
+              for new ones only. Without it, the call raises InvalidArgumentError
           topic: only messages of this topic, from all its queues; default None: all topics
           filter: a Filter, or text with tags, such as "new || urgent"; default None: all
               messages
           timeout: stop after this time without a message, as seconds, a timedelta or text
               such as "30s"; default None:   never
 
-        Like `tail`, it returns only durable messages if the writer has `flush_mode="sync"`,
-        unless `read_uncommitted` is set. If retention has removed the next messages, it
-        continues with the first one that is there. It ends with ClosedError if the store is
-        closed.
+        Like `tail`, it returns only durable messages, and raises OffsetError if messages that
+        it has not returned are gone. Without queues, each removed message counts as one of
+        these. It ends with ClosedError if the store is closed.
         """
     def read(
         self,
@@ -1709,14 +1709,18 @@ class ReadableStore:
         messages. New messages of several queues can come in another order than that of the
         log, which `tail_log` keeps.
 
-        If retention has deleted the next messages, the iterator continues with the first one
-        that is there. If the queue ends before `offset`, as after a power failure or in a
-        restored backup, it begins at the end, and the store logs a warning.
+        In a `Store` on a directory, it returns only durable messages, unless
+        `read_uncommitted` is set. It asks for their sync and waits for it, also with a
+        timeout of 0.
+
+        It raises OffsetError if messages that it has not returned are gone, unless
+        `strict_tail` is off. If the queue ends before `offset`, as in a restored backup, it
+        begins at the end, and the store logs a warning.
 
           queue_id: the queue, which need not exist yet; default None: all queues of the
               topic, also those that it gets later
-          offset: queue offset of the first message; 0 or more; default 0. If the topic has
-              several queues, an offset needs a queue_id
+          offset: queue offset of the first message; default 0: the oldest one. If the topic
+              has several queues, an offset needs a queue_id
           filter: a Filter, or text with tags, such as "new || urgent"; default None: all
               messages
           timeout: stop after this time without a message, as seconds, a timedelta or text
@@ -2126,8 +2130,8 @@ class Store(ReadableStore):
               True
           reader_spin_us: How many microseconds a scan spins before it sleeps, while it waits
               for another process; at most 60000000; default 0
-          strict_tail: Lets the tail of a topic fail with `OFFSET_OUT_OF_RANGE` if retention
-              may have deleted messages that it has not returned; default False
+          strict_tail: Lets a tail fail with `OFFSET_OUT_OF_RANGE` if messages that it has not
+              returned are gone; default True
           sigbus_guard_enable: Installs a handler for `SIGBUS`, so that a call fails, and the
               process lives, if another program shortens a log file; default True
 
@@ -2149,8 +2153,8 @@ class Store(ReadableStore):
           max_index_num: Entries of a new index file, from 2 to 2147483647; default 20000000
           flush_consumer_offset_interval_ms: How soon the store writes the positions of
               groups, and new topics, to their files; at least 1 ms; default 5000 ms
-          read_uncommitted: With sync flush: lets consumers and tails see messages before they
-              are durable; default False
+          read_uncommitted: Lets tails return messages before they are durable, so that they
+              ask for no sync; default False
 
         Delayed messages and transactions:
 
