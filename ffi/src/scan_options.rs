@@ -70,9 +70,9 @@ pub struct cairn_scan_options {
     /// saves. It has 1 to 127 letters, digits, `%`, `-`, `_` and `|`. Empty for none.
     ///
     /// The cursor begins at the saved position, and with a new name at the oldest message. A
-    /// `from_offset` that is not NULL replaces the position at once. The cursor returns only durable
-    /// messages, and cannot be a reverse one. It holds the name until it is freed or its store is
-    /// closed. Meanwhile, others get `CAIRN_STATUS_STORE_LOCKED`.
+    /// `from_offset` that is not NULL replaces the position at once. The cursor returns only
+    /// durable messages, and cannot be a reverse one. It holds the name until it is freed or its
+    /// store is closed. Meanwhile, others get `CAIRN_STATUS_STORE_LOCKED`.
     pub name: cairn_str,
 }
 

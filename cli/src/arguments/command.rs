@@ -190,8 +190,8 @@ pub(crate) enum Command {
     ///
     /// A program gets a name by scanning the log under it, as `cat --name` does. The command prints
     /// one line per name: the physical offset that it has committed, the bytes of the log after
-    /// that, and its state. The state is "open" while a scan holds the name, or else "closed". It is
-    /// "overtaken" if retention has deleted its next message, and "failed" if its position is
+    /// that, and its state. The state is "open" while a scan holds the name, or else "closed". It
+    /// is "overtaken" if retention has deleted its next message, and "failed" if its position is
     /// damaged or belongs to another log.
     ///
     /// The store may be in use. A name that a scan holds cannot be deleted.

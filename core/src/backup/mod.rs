@@ -83,8 +83,9 @@ pub struct BackupReport {
 /// Copies the store in a directory to another directory, also while a program writes to it.
 ///
 /// The copy is a store of its own, and everything in it is synced. It has all messages whose append
-/// had returned when the call began, and perhaps later ones, with topics, and the positions of groups and of named scans.
-/// If the destination has an older copy of the store, only what is new is copied.
+/// had returned when the call began, and perhaps later ones, with topics, and the positions of
+/// groups and of named scans. If the destination has an older copy of the store, only what is new
+/// is copied.
 ///
 /// If a record that it copies is damaged, the copy gets the damaged bytes and all intact messages,
 /// and this call and each later one log a warning. After a repair of the store, the next call

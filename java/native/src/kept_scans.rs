@@ -1,12 +1,12 @@
 //! Keeps the engine's scans between two calls of Java.
 //!
 //! To begin a scan can cost a search in each queue of its topic, or a look-up of its key. But a
-//! `LogScan` need not be closed, and the garbage collector does not see native memory. So Java owns no
-//! scan. Each call names the options and the offset, and takes a scan that fits them from the
+//! `LogScan` need not be closed, and the garbage collector does not see native memory. So Java owns
+//! no scan. Each call names the options and the offset, and takes a scan that fits them from the
 //! store. If there is none, it begins one, which gives the same messages.
 //!
-//! A kept scan pins no log file. It ends when newer ones replace it, or when the store is closed. The
-//! name of a scan outlasts it, until Java closes the scan or the store.
+//! A kept scan pins no log file. It ends when newer ones replace it, or when the store is closed.
+//! The name of a scan outlasts it, until Java closes the scan or the store.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

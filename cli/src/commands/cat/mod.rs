@@ -1,7 +1,7 @@
 //! `cat`: prints message bodies, in the order of the log or in reverse.
 //!
-//! Without a name, the command only reads files. So the store may be in use, by cairnlog or by RocketMQ, or may not
-//! have been closed.
+//! Without a name, the command only reads files. So the store may be in use, by cairnlog or by
+//! RocketMQ, or may not have been closed.
 
 mod follow;
 mod named;

@@ -58,7 +58,8 @@ impl LockedName {
                 }
             };
             let file = disk.open(path, Access::Write).if_exists().or_fail("cannot open", path)?;
-            // The name can have been deleted meanwhile. And opening replaces a file with hard links.
+            // The name can have been deleted meanwhile. And opening replaces a file with hard
+            // links.
             if let Some(file) = file.filter(|_| lock.is_at(path)) {
                 return match Saved::read(&*file, path) {
                     Err(error) if error.status() != Status::Corruption => Err(error),

@@ -80,9 +80,12 @@ impl fmt::Display for Keeper {
 pub fn followed_before(log: &MappedFileQueue, end: u64) -> Result<Followed> {
     let mut followed = Followed::ByNobody;
     for (name, path) in files_of(log)? {
-        let has_passed = |position: Position| match position.offset >= end {
-            true => position.check(log, &path).map(|()| true),
-            false => Ok(false),
+        let has_passed = |position: Position| {
+            if position.offset < end {
+                Ok(false)
+            } else {
+                position.check(log, &path).map(|()| true)
+            }
         };
         match read_position(log.disk(), &path).and_then(|it| it.map(has_passed).transpose()) {
             Ok(None) => {}

@@ -67,9 +67,10 @@ impl Log {
     ///
     /// # Errors
     ///
-    /// - [`Status::Unsupported`]: the store has queues, or the options ask for sharing, replication,
-    ///   jobs, retention by age or size, or by [`StoreOptions::set`] for queues. The crate
-    ///   `cairnlog` has these. `retention_enable` and `max_total_bytes` need `when_full=refuse`.
+    /// - [`Status::Unsupported`]: the store has queues, or the options ask for sharing,
+    ///   replication, jobs, retention by age or size, or by [`StoreOptions::set`] for queues. The
+    ///   crate `cairnlog` has these. `retention_enable` and `max_total_bytes` need
+    ///   `when_full=refuse`.
     /// - [`Status::InvalidArgument`]: `max_total_bytes` is less than two log files.
     /// - [`Status::StoreLocked`]: it is open for writing already.
     /// - [`Status::Corruption`], [`Status::MissingFile`]: the log is damaged. Nothing was changed.

@@ -96,8 +96,8 @@ pub struct ScanOptions<'a> {
     /// `|`.
     ///
     /// The scan begins at the saved position, and with a new name at the oldest message. A
-    /// `from_offset` replaces the position at once. The scan returns only durable messages. It holds
-    /// the name until it is dropped or its store is closed, and cannot be a reverse one.
+    /// `from_offset` replaces the position at once. The scan returns only durable messages. It
+    /// holds the name until it is dropped or its store is closed, and cannot be a reverse one.
     pub name: Option<&'a str>,
     /// See [`Self::continuing`].
     pub(super) held_name: Option<Arc<dyn SavePosition>>,
