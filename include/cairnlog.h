@@ -1243,9 +1243,9 @@ typedef struct cairn_scan_options {
     // saves. It has 1 to 127 letters, digits, `%`, `-`, `_` and `|`. Empty for none.
     //
     // The cursor begins at the saved position, and with a new name at the oldest message. A
-    // `from_offset` that is not NULL replaces the position at once. The cursor returns only durable
-    // messages, and cannot be a reverse one. It holds the name until it is freed or its store is
-    // closed. Meanwhile, others get `CAIRN_STATUS_STORE_LOCKED`.
+    // `from_offset` that is not NULL replaces the position at once. The cursor returns only
+    // durable messages, and cannot be a reverse one. It holds the name until it is freed or its
+    // store is closed. Meanwhile, others get `CAIRN_STATUS_STORE_LOCKED`.
     struct cairn_str name;
 } cairn_scan_options;
 
@@ -2438,6 +2438,8 @@ void cairn_batch_free(struct cairn_batch *batch);
 // Gives `CAIRN_STATUS_CORRUPTION` if the body cannot be decompressed, and the error says why.
 //
 // The pointers of `view` are still valid.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_message_view_body(const struct cairn_message_view *view,
                                      struct cairn_bytes *out_body,
@@ -2772,6 +2774,8 @@ cairn_status cairn_cursor_next(struct cairn_cursor *cursor,
 
 // Says whether `cairn_cursor_next` leaves compressed bodies as they are, for a program that needs
 // few bodies. Such a message then has NULL in `body.data`, and `cairn_cursor_get` decompresses it.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK cairn_status cairn_cursor_set_lazy_body(struct cairn_cursor *cursor, bool is_lazy);
 
 // Gives all fields of a message of the last `cairn_cursor_next`, such as its tag and properties.
@@ -2798,6 +2802,8 @@ int64_t cairn_cursor_offset(const struct cairn_cursor *cursor);
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the cursor has no name, and
 // `CAIRN_STATUS_STORE_CLOSED` if its store is closed. Gives `CAIRN_STATUS_CORRUPTION` if a repair
 // has cut the log since the cursor was opened, or the store was replaced.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_cursor_commit(const struct cairn_cursor *cursor,
                                  struct cairn_error **out_error);
@@ -2807,6 +2813,8 @@ cairn_status cairn_cursor_commit(const struct cairn_cursor *cursor,
 //
 // Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` for an offset after `cairn_cursor_offset`, and
 // `CAIRN_STATUS_NOT_A_RECORD` for one inside a record.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_cursor_commit_to(const struct cairn_cursor *cursor,
                                     int64_t offset,

@@ -310,8 +310,8 @@ pub(crate) struct Cat {
     /// Continue where the last command with this name has stopped, and save the new position
     ///
     /// A new name begins with the oldest message, and --from-offset sets its position. Only durable
-    /// messages are printed. A pipe gets each when its reader has read the one before. After a
-    /// kill, the messages of the last 200 ms can be printed again.
+    /// messages are printed, also with --json. A pipe gets each when its reader has read the one
+    /// before. After a kill, the messages of the last 200 ms can be printed again.
     #[arg(long, conflicts_with_all = ["reverse", "last", "after_offset", "from_queue_offset"])]
     pub(crate) name: Option<String>,
     /// Print the messages of a pack or an inner batch one by one, and none compressed

@@ -107,6 +107,9 @@ pub(crate) struct MessageJson<'a> {
     reconsume_times: i32,
     prepared_transaction_offset: i64,
     wait_store_ok: bool,
+    /// `append` skips such a record, so that a copy does not bring a deleted topic back.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) topic_deleted: bool,
 }
 
 impl<'a> MessageJson<'a> {
@@ -131,6 +134,7 @@ impl<'a> MessageJson<'a> {
                 .remove(PROPERTY_WAIT)
                 .is_some_and(|wait| wait.eq_ignore_ascii_case("true"));
         Self {
+            topic_deleted: false,
             physical_offset: record.physical_offset().get(),
             topic: record.topic(),
             queue_id: record.queue_id(),

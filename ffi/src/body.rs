@@ -6,19 +6,9 @@ use engine::{MessageView, Result};
 use crate::arguments::invalid;
 use crate::error::cairn_error;
 use crate::open_struct::OutStruct;
-use crate::read::{cairn_message_view, viewed};
+use crate::read::{NO_BODY, cairn_message_view, viewed};
 use crate::status::cairn_status;
 use crate::text::cairn_bytes;
-
-/// Stands for a compressed body that was not decompressed.
-const NO_BODY: cairn_bytes = cairn_bytes { data: std::ptr::null(), length: 0 };
-
-/// The body of a message, unless it is compressed.
-#[inline(always)]
-pub(crate) fn uncompressed_body(message: &MessageView) -> cairn_bytes {
-    let record = message.record();
-    if record.is_compressed() { NO_BODY } else { cairn_bytes::of(record.body()) }
-}
 
 impl cairn_message_view {
     /// Completes the view of a message whose body is compressed.

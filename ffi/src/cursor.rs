@@ -7,13 +7,13 @@ use std::time::Duration;
 use engine::{Error, Following, MessageView, Origin, PhysicalOffset, Result, Status, StoreHandle};
 
 use crate::arguments::{invalid, null_argument, physical_offset, queue_offset, wait_limit};
-use crate::body::uncompressed_body;
 use crate::boundary;
 use crate::error::cairn_error;
 use crate::fence::Fence;
 #[cfg(not(cairnlog_lite))]
 use crate::filter::cairn_filter;
 use crate::read::cairn_message_view;
+use crate::read::uncompressed_body;
 use crate::sanitizer::Order;
 use crate::scan_options::{cairn_scan_options, open_scan};
 use crate::status::cairn_status;
@@ -400,7 +400,7 @@ pub unsafe extern "C" fn cairn_cursor_offset(cursor: *const cairn_cursor) -> i64
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the cursor has no name, and
 /// `CAIRN_STATUS_STORE_CLOSED` if its store is closed. Gives `CAIRN_STATUS_CORRUPTION` if a repair
-/// has cut the log since the cursor was opened, or the store was replaced.
+/// has cut the log since the cursor was opened, or its file was deleted.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_cursor_commit(

@@ -12,7 +12,6 @@ use engine::{
 use engine::{Consumer, Delivery};
 
 use crate::arguments::{invalid, physical_offset, wait_limit};
-use crate::body::uncompressed_body;
 use crate::boundary;
 #[cfg(not(cairnlog_lite))]
 use crate::delivered::{Delivered, Recipient};
@@ -225,6 +224,16 @@ unsafe impl OpenStruct for cairn_message_view {
 }
 
 /// Leaves out a compressed body.
+/// Stands for a compressed body that was not decompressed.
+pub(crate) const NO_BODY: cairn_bytes = cairn_bytes { data: std::ptr::null(), length: 0 };
+
+/// The body of a message, unless it is compressed.
+#[inline(always)]
+pub(crate) fn uncompressed_body(message: &MessageView) -> cairn_bytes {
+    let record = message.record();
+    if record.is_compressed() { NO_BODY } else { cairn_bytes::of(record.body()) }
+}
+
 impl From<&MessageView> for cairn_message_view {
     #[inline]
     fn from(message: &MessageView) -> Self {

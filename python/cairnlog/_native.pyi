@@ -376,6 +376,10 @@ class Scan:
         """Returns the next message if it was read ahead, else None. Also returns None from time
         to time, so that the caller lets other tasks run. Does not block.
         """
+    def commit(self) -> None:
+        """Saves."""
+    def _commit_at(self, offset: int) -> None:
+        """Saves."""
     def _check_may_wait(self, waits: bool) -> None:
         """Raises InvalidArgumentError if a reverse scan `waits`."""
     def _take_contents(self) -> list[bytes] | None:
@@ -1604,6 +1608,7 @@ class ReadableStore:
         durable: bool = False,
         on_damage: Literal["fail", "skip"] = "fail",
         unpack: bool = False,
+        name: str | None = None,
     ) -> Scan:
         """Returns an iterator over the log that stops at its end.
 
@@ -1642,10 +1647,9 @@ class ReadableStore:
 
         If the log has grown since, you can continue the iterator.
 
-        A scan of all topics shows more than consumers see. It has a delayed message when you
-        append it, and again when it is due. It has the message of a transaction at its
-        beginning, at each question to the checker, and at its commit. It also has the records
-        that the store writes for itself.
+        A scan has a delayed message when it is due, and that of a transaction at its commit.
+        It has the store's own records only if you name their topic. `read_log` gives all
+        records.
         """
     def tail_log(
         self,

@@ -393,7 +393,7 @@ impl Scan {
     /// begins after the messages that this one has returned or filtered out.
     ///
     /// Raises InvalidArgumentError if the scan has no name. Raises CorruptionError if a repair has
-    /// cut the log since the scan began, or the store was replaced.
+    /// cut the log since the scan began, or its file was deleted.
     fn commit(&self, py: Python<'_>) -> PyResult<()> {
         self._commit_at(py, self.offset(py)?)
     }

@@ -29,7 +29,7 @@ from django_project import (
     work_here,
 )
 from harness.build_outputs import built
-from harness.records import all_records
+from harness.log_records import all_records
 from real_workers import MAX_SECONDS, notes, until
 
 project = django_project.project

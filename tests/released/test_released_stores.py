@@ -21,7 +21,7 @@ from cairnlog import Error, MessageView, ReadableStore, Status, Store
 from fixtures.moment import OTHER_BOOT_ID, compile_library, environment_at, pass_for_the_original
 from forked_checks import run_check, start_server
 from harness.build_outputs import built
-from harness.records import all_records
+from harness.log_records import all_records
 from languages.lite.steps import BODY_BYTES, MANY, Library
 
 FIXTURES = Path(__file__).parents[1] / "fixtures"

@@ -88,6 +88,8 @@ pub(crate) const WITH_SAME_OUTPUT: &[Form] = &[
     "groups DIR -g audit -t orders -q 7 --reset-to last",
     "groups DIR -g audit -t orders --reset-to 999",
     "groups DIR -g b@d -t orders --reset-to first",
+    "followers DIR",
+    "followers DIR --delete none",
     "delays DIR",
     "delays DIR --list",
     "cancel DIR orders key-0",

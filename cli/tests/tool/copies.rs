@@ -227,11 +227,25 @@ fn only_messages_that_wait_are_copied_as_such() {
     let arguments = ["append", &store, "--format", "jsonl", "--segment-size", "64K"];
     let input: String = lines.iter().map(|line| format!("{line}\n")).collect();
     stdout_of(&run_with_input(&arguments, input.as_bytes()));
-    let printed = stdout_of(&run(&["cat", &store]));
-    let found: Vec<_> = printed.lines().collect();
+    let copied = records(&store);
+    let found: Vec<_> = copied.iter().map(|record| record["body"].as_str().unwrap()).collect();
     let delivered = ["delivered by RocketMQ", "in a batch", "own level"];
     let waiting = ["appended after it was cancelled", "waits", "level waits"];
     assert_eq!(found, [delivered, waiting].concat());
+}
+
+#[test]
+fn a_copy_brings_no_deleted_topic_back() {
+    let (_directory, store) = new_store();
+    let (_other, copy) = new_store();
+    append_lines(&store, "T", "of Ada\n");
+    stdout_of(&run(&["topics", &store, "--delete", "T", "--yes"]));
+    append_lines(&store, "T", "of Bob\n");
+    let exported = stdout_of(&run(&["cat", &store, "--json"]));
+    assert!(exported.contains("of Ada"));
+    let arguments = ["append", &copy, "--format", "jsonl", "--segment-size", "64K"];
+    stdout_of(&run_with_input(&arguments, exported.as_bytes()));
+    assert_eq!(bodies(&copy), ["of Bob"]);
 }
 
 #[test]

@@ -228,7 +228,10 @@ fn a_command_with_work_builds_the_queues_and_names_the_way_back() {
         assert!(refusal.to_string().contains(WAY_BACK), "{form}: {refusal}");
         go_back(&scene.path);
         assert_eq!(next_offset(&scene.path, "orders"), MESSAGES, "{form}");
-        assert_eq!(stdout_of(&scene.tool("cat DIR -t orders -q 0")).lines().count(), 4, "{form}");
+        // After its deletion, the topic has only the message that `next_offset` has appended.
+        let count = if *form == "topics DIR --delete orders" { 1 } else { 4 };
+        let printed = stdout_of(&scene.tool("cat DIR -t orders -q 0"));
+        assert_eq!(printed.lines().count(), count, "{form}");
     }
 }
 

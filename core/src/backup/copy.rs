@@ -18,8 +18,8 @@ use crate::files::mapped::{FoundFile, MappedFileQueue};
 use crate::options::StoreOptions;
 use crate::runtime::error::{OrFail, Result};
 use crate::state::{ConsumerOffsets, boot_id_of_positions};
-use crate::sys::clone_file;
 use crate::sys::disk::{Access, Disk, DiskFile, Entry, IfExists, OsDisk};
+use crate::sys::{clone_file, give_owner_of};
 use crate::types::names::{
     CONFIG_DIRECTORY, FOLLOWERS_DIRECTORY, JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY,
     TIMER_WHEEL_FILE,
@@ -318,23 +318,38 @@ pub(super) fn write_state(disk: &dyn Disk, copy: &Path, files: &StateFiles) -> R
 /// Gives a copy these names of scans, each with the bytes of its file, and no others.
 pub(super) fn write_followers(
     disk: &dyn Disk,
+    store: &Path,
     copy: &Path,
     followers: &[(String, Vec<u8>)],
 ) -> Result<()> {
+    let source = &store.join(FOLLOWERS_DIRECTORY);
     let directory = &copy.join(FOLLOWERS_DIRECTORY);
     let there = OsDisk.names(directory).if_exists().or_fail("cannot list", directory)?;
     if there.is_none() && followers.is_empty() {
         return Ok(());
     }
     disk.create_inside(directory).or_fail("cannot create", directory)?;
+    // A follower can be another user, who may write only here.
+    share(source, directory);
     for (name, bytes) in followers {
         put_in_place(disk, &directory.join(name), bytes, None)?;
+        share(&source.join(name), &directory.join(name));
     }
     let is_old = |found: &OsString| followers.iter().all(|(name, _)| found != name.as_str());
     for name in there.into_iter().flatten().filter(is_old) {
         remove_file(&directory.join(name))?;
     }
     disk.sync_directory(directory).or_fail("cannot sync", directory)
+}
+
+/// Gives a new copy the owner and permissions of its store, as far as this process may. Everything
+/// that is created in the copy takes them over, except those of other users: the directories around
+/// the store may be all that keeps them out. So if root copies a store, its owner can use the copy.
+pub(super) fn share(store: &Path, copy: &Path) {
+    if let Ok(found) = fs::metadata(store) {
+        give_owner_of(&found, copy);
+        let _ = fs::set_permissions(copy, found.permissions());
+    }
 }
 
 /// Replaces a file durably, in one step.

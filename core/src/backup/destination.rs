@@ -31,7 +31,7 @@ use crate::options::StoreOptions;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::paths;
 use crate::sys::disk::{Disk, IfExists, OsDisk, missing_directories};
-use crate::sys::{exchange, give_owner_of};
+use crate::sys::exchange;
 use crate::types::names::{
     BACKUP_SOURCE_FILE, BACKUP_UNFINISHED_DIRECTORY as UNFINISHED, BLOCK_INDEX_DIRECTORY,
     CHECKPOINT_FILE, CONFIG_DIRECTORY, FOLLOWERS_DIRECTORY, JOB_TABLE_DIRECTORY,
@@ -106,7 +106,7 @@ impl Destination {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let missing = missing_directories(&path);
                 OsDisk.create_directory(&path).or_fail("cannot create", &path)?;
-                share(store, &path);
+                copy::share(store, &path);
                 let synced = missing.iter().try_for_each(|one| OsDisk.sync_parent(one));
                 synced.or_fail("cannot sync", &path)?;
             }
@@ -450,16 +450,6 @@ fn is_begun_copy(directory: &Path) -> bool {
     entries
         .map(|entry| entry.file_name())
         .all(|name| DERIVED.iter().chain(&TIMER).any(|known| name == *known))
-}
-
-/// Gives a new copy the owner and permissions of its store, as far as this process may. Everything
-/// that is created in the copy takes them over, except those of other users: the directories around
-/// the store may be all that keeps them out. So if root copies a store, its owner can use the copy.
-fn share(store: &Path, copy: &Path) {
-    if let Ok(found) = fs::metadata(store) {
-        give_owner_of(&found, copy);
-        let _ = fs::set_permissions(copy, found.permissions());
-    }
 }
 
 /// Renames a file or directory. If the new name exists, the two exchange their names.

@@ -353,7 +353,7 @@ impl Backup<'_> {
             copy::replace(&*disk, &copy.path.join(TOPIC_QUEUE_TABLE_FILE), saved.bytes())?;
         }
         copy::write_state(&*disk, copy.path, &state)?;
-        copy::write_followers(&*disk, copy.path, &followers)?;
+        copy::write_followers(&*disk, store, copy.path, &followers)?;
         if end > moves_from && Bookmark::exists(store) {
             let offsets = ConsumerOffsets::load(Arc::clone(&disk), copy.path)?;
             let earlier = offsets.replay_from().unwrap_or(u64::MAX);

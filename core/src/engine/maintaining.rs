@@ -4,6 +4,7 @@ use cairnlog_log::RemovedFiles;
 use cairnlog_log::internals::check_within;
 
 use super::Engine;
+use super::purging::restore_deletions;
 use crate::backend::{Consuming, Maintaining};
 use crate::collections::OrderedMap;
 use crate::delivery::read::ReadRequest;
@@ -166,6 +167,7 @@ impl Engine {
         groups.end_copied_originals(log, Role::AsyncMaster, self.writer.options.retention_rule)?;
         groups.end_failed_originals(self.writer.jobs()?, &unknown_retries);
         groups.follow_pauses();
+        restore_deletions(&self.writer, groups)?;
         groups.persist()?;
         self.writer.load_queue_counts(groups.topics());
         self.transactions.load(log, dispatching.queues(), groups)

@@ -22,6 +22,7 @@ use crate::types::names::{
     group_of_failed, is_store_topic, retry_topics, topics_of_failed,
 };
 use crate::types::status::Status;
+use crate::writer::Writer;
 
 /// The beginnings of the names of topics that belong to the store.
 const OF_THE_STORE: [&str; 9] = [
@@ -51,12 +52,31 @@ fn ends_of(purge: &Revocation) -> OrderedMap<i32, u64> {
     purge.queued.iter().map(|(queue_id, _, end)| (*queue_id, *end)).collect()
 }
 
+/// Records the deletions that the log has, and `topics.json` lacks. A slave copies that file only
+/// now and then, and after damage an older copy of it is used.
+pub(super) fn restore_deletions(writer: &Writer, groups: &Groups) -> Result<()> {
+    let queues = writer.topics.queues();
+    let topics: OrderedSet<_> = queues.iter().map(|queue| queue.topic_name()).collect();
+    let mut has_changed = false;
+    for topic in topics {
+        if let Some(purge) = writer.jobs()?.last_deletion(topic)? {
+            has_changed |= groups.topics().restore_deletion(topic, ends_of(&purge), purge.before);
+        }
+    }
+    if has_changed { groups.topics().persist().map(drop) } else { Ok(()) }
+}
+
 impl Engine {
     /// Revokes all jobs of a topic. Returns the control record, which says where the topic ended.
     ///
     /// A call that is repeated after a failover names the end of the log at which it `began`. If
     /// the topic was purged since, this only completes that purge.
     pub(crate) fn purge(&self, topic: &str, began: Option<u64>) -> Result<Revocation> {
+        self.purge_with(topic, began, false)
+    }
+
+    /// Like [`Self::purge`]. The control record says whether the caller `deletes` the topic, too.
+    fn purge_with(&self, topic: &str, began: Option<u64>, deletes: bool) -> Result<Revocation> {
         self.check_revocation(topic)?;
         check_is_not_of_store(topic)?;
         let groups = self.all_groups()?;
@@ -68,7 +88,7 @@ impl Engine {
         }
         let purge = self.writer.with_job_table_and_time(|table, now_ms| {
             let earlier = began.map(|began| table.purge_since(topic, began)).transpose()?;
-            earlier.flatten().map_or_else(|| self.write_purge(groups, topic, now_ms), Ok)
+            earlier.flatten().map_or_else(|| self.write_purge(groups, topic, deletes, now_ms), Ok)
         })?;
         self.flush()?;
         self.writer.after_change(self.finish_purged(topic, &ends_of(&purge)))?;
@@ -105,9 +125,16 @@ impl Engine {
     }
 
     /// Writes the control record of a purge. The caller has the job table.
-    fn write_purge(&self, groups: &Groups, topic: &str, now_ms: i64) -> Result<Revocation> {
+    fn write_purge(
+        &self,
+        groups: &Groups,
+        topic: &str,
+        deletes: bool,
+        now_ms: i64,
+    ) -> Result<Revocation> {
         let writer = &self.writer;
         let mut revocation = self.begin_purge(topic)?;
+        revocation.deletes = deletes;
         for group in groups.consumers_of(topic) {
             for searched_topic in once(topic.to_owned()).chain(topics_of_failed(&group)) {
                 for (queue_id, _) in groups.ranges_of(writer, &searched_topic) {
@@ -166,7 +193,7 @@ impl Engine {
         // A message that reaches its queue later would create the topic again.
         self.dispatch_appended()?;
         let was_there = self.has_topic(topic)?;
-        let purge = self.purge(topic, began)?;
+        let purge = self.purge_with(topic, began, true)?;
         let groups = self.all_groups()?;
         for group in groups.consumers_of(topic) {
             groups.remove_topic(&group, topic);

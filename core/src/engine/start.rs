@@ -115,6 +115,13 @@ fn start_with_queues(
         delays.take_over(&offsets)?;
     }
     groups.end_failed_originals(jobs, &std::mem::take(&mut queues.unknown_retries));
+    // A master can have been a slave until now.
+    let is_master = ![Role::None, Role::Slave].contains(&recovered.options.role);
+    if (is_master || groups.topics().damage().is_some())
+        && let Err(error) = super::purging::restore_deletions(&writer, groups)
+    {
+        tracing::warn!(%error, "the deleted topics cannot be compared with the log");
+    }
     if recovered.environment.is_manual {
         // A thread that was shut down never starts.
         delays.shutdown();

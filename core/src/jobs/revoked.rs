@@ -21,6 +21,7 @@ use super::apply::hash_in;
 use super::record::{Identity, JobProperties};
 use super::replay::offset_of;
 use super::table::{Table, kind};
+use crate::files::codec::properties::PROPERTY_DELETES;
 use crate::files::codec::{MAX_BATCH_MESSAGES, RecordView, fnv_1a};
 use crate::indexes::sorted_set::Entry;
 use crate::runtime::error::Result;
@@ -47,6 +48,8 @@ pub(crate) struct Revocation {
     spared: Vec<(u64, u64, u64)>,
     /// Whether running attempts must stop. Otherwise they may finish, but are not retried.
     pub(crate) stops: bool,
+    /// Whether this purge also deletes its topic.
+    pub(crate) deletes: bool,
     pub(super) running: RunningAttempts,
 }
 
@@ -96,7 +99,8 @@ impl Revocation {
         JobProperties::of(control).control?;
         let (topic, before, ids, key, queued, spared) =
             serde_json::from_slice(control.body()).ok()?;
-        Some(Self { topic, before, ids, key, queued, spared, ..Self::default() })
+        let deletes = control.property(PROPERTY_DELETES).is_some();
+        Some(Self { topic, before, ids, key, queued, spared, deletes, ..Self::default() })
     }
 }
 
@@ -117,6 +121,19 @@ impl Jobs {
         })?;
         let mut are_revoked = are_revoked.into_iter();
         Ok(items.extract_if(.., |_| are_revoked.next() == Some(true)).collect())
+    }
+
+    /// The last purge in the log that has deleted a topic.
+    pub(crate) fn last_deletion(&self, topic: &str) -> Result<Option<Revocation>> {
+        self.with_revocations(|table| {
+            let mut last = None;
+            let mut from = 0;
+            while let Some(purge) = table.purge_since(topic, from)? {
+                from = purge.before + 1;
+                last = if purge.deletes { Some(purge) } else { last };
+            }
+            Ok(last)
+        })
     }
 
     /// Like [`Self::take_revoked`], for one record.

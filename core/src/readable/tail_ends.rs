@@ -57,7 +57,7 @@ impl ReadableStore {
         rules: &mut TailRules,
     ) -> Result<QueueBatch> {
         if let WrittenBy::Cluster(queues) = &self.written_by {
-            return rules.read_remote(&**queues, request);
+            return rules.check_remote(request, queues.read(request)?);
         }
         let found = rules.read(self.reading()?, self.syncing_end().as_ref(), request);
         self.or_closed(found, |batch| !batch.messages().is_empty())

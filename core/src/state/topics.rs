@@ -338,6 +338,29 @@ impl Topics {
         });
     }
 
+    /// Records a deletion, unless it or a later one is known. Returns whether it has.
+    pub(crate) fn restore_deletion(
+        &self,
+        topic: &str,
+        ends: OrderedMap<i32, u64>,
+        log_end: u64,
+    ) -> bool {
+        self.0.change(|table| {
+            let is_new = !ends.is_empty() && !table.deleted.has_job(topic, log_end - 1);
+            if is_new {
+                Arc::make_mut(&mut table.deleted).insert(topic, ends, Some(log_end));
+            }
+            is_new
+        })
+    }
+
+    /// Whether a record is a message of a topic that was deleted after its append.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_deleted(&self, record: &cairnlog_log::RecordView<'_>) -> bool {
+        self.0.read(|table| table.deleted.has_record(record))
+    }
+
     /// See [`DeletedTopics::fit`].
     pub(crate) fn fit_deleted(&self, end_of: &dyn Fn(&str, i32) -> u64, log_end: u64) -> bool {
         self.0.change(|table| Arc::make_mut(&mut table.deleted).fit(end_of, log_end))

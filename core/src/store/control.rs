@@ -113,7 +113,9 @@ impl Store {
     /// the deleted ones ended.
     ///
     /// No read, scan or look-up returns the messages of the deleted topic. Their records stay in
-    /// the log until retention removes them, where only `read_log` and `read_at` show them.
+    /// the log until retention removes them, where only `read_log` and `read_at` show them. Their
+    /// retries, dead letters and moved jobs are messages of a group's topics, and stay visible
+    /// there. An open scan or tail still returns what it has read ahead.
     ///
     /// # Errors
     ///

@@ -191,7 +191,7 @@ fn programs_and_retries_do_not_get_the_mark() {
     let first = consumer.poll(1, PATIENCE).unwrap().remove(0);
     assert_eq!(first.message().record().prepared_transaction_offset(), 0);
     consumer.retry_later(&first).unwrap();
-    let marks = store.scan(PhysicalOffset::new(0)).unwrap().map(|message| {
+    let marks = store.scan_records(PhysicalOffset::new(0)).unwrap().map(|message| {
         let message = message.unwrap();
         assert_eq!(message.record().prepared_transaction_offset(), 0);
         message.record().has_batch_mark()

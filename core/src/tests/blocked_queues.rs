@@ -152,8 +152,8 @@ fn a_tail_can_begin_behind_what_is_not_in_its_queue() {
     let reader = Store::open_reader(scene.path(), &scene.options).unwrap();
     let tail = |offset| reader.tail("orders", 0, QueueOffset::new(offset), Filter::all());
     assert!(tail(2).unwrap().next().is_none());
-    // The reader does not know yet that the log has a second message.
-    assert_eq!(tail(3).unwrap().offset().get(), 1);
+    // The reader finds the second message in the log.
+    assert_eq!(tail(3).unwrap().offset().get(), 2);
     scene.disk.clear_faults();
     store.close().unwrap();
 }

@@ -11,6 +11,7 @@ mod clocks;
 mod closing;
 mod crashes;
 mod delay;
+mod deleted_topics;
 mod disk_full;
 mod dispatching_reader;
 mod durable_end;

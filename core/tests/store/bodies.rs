@@ -182,9 +182,13 @@ fn an_unreadable_body_fails_only_its_own_message() {
     let placed = append_unchecked(&store, directory.path(), Message::new("t", b"no zstd"));
     store.append(&Message::new("t", b"next")).unwrap();
     assert_eq!(scanned(&store, "t")[1].body(), b"next");
+    let unpacked = store.scan_with(&ScanOptions::new().unpack(true)).unwrap();
+    let are_readable: Vec<_> = unpacked.map(|it| it.unwrap().try_body().is_ok()).collect();
+    assert_eq!(are_readable, [false, true]);
 
     let consumer = join(&store, "t");
-    let (unreadable, other) = (next(&consumer), next(&consumer));
+    let unreadable = next(&consumer);
+    let other = next(&consumer);
     assert_eq!(other.message().body(), b"next");
     let error = unreadable.message().try_body().unwrap_err();
     let offset = placed.physical_offset.get();

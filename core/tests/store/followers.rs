@@ -1,6 +1,8 @@
 //! Scans with a name, together with retention, backups and failovers. The log's own tests have the
 //! rules of a name.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use cairnlog::{
@@ -148,10 +150,15 @@ fn a_backup_has_the_names() {
     let [path, copy] = ["store", "copy"].map(|name| directory.path().join(name));
     let store = open(&path, &[]);
     drop(store.scan_with(&ScanOptions::new().name("old")).unwrap());
+    let of_group = Permissions::from_mode(0o770);
+    std::fs::set_permissions(path.join("followers"), of_group).unwrap();
     for round in 0..3 {
         append(&store, 20);
         forward(&store, 10);
         cairnlog::backup(&path, &copy, &options(&[])).unwrap();
+        for (name, mode) in [("followers", 0o770), ("followers/uplink", 0o660)] {
+            assert_eq!(copy.join(name).metadata().unwrap().permissions().mode() & 0o777, mode);
+        }
         let restored = Store::open_reader(&copy, &options(&[])).unwrap();
         assert_eq!(restored.followers().unwrap().len(), if round == 0 { 2 } else { 1 });
         assert_eq!(forward(&restored, 1), [10 * (round + 1)]);

@@ -20,7 +20,7 @@ import cairnlog
 from durability.workers.judge import Delivery, Job, Judge, Position, Record
 from durability.workers.worker import GROUP, TOPIC, fails
 from harness.build_outputs import QUICK_JVM, built, c_program, java_program
-from harness.records import all_records
+from harness.log_records import all_records
 from harness.seeds import seed
 from harness.systems import USES_LINUX
 

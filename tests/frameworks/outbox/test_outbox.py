@@ -18,7 +18,7 @@ from cairnlog import JobState, Outbox, Store
 from cairnlog.prometheus import StoreCollector
 from cairnlog.testing import drain
 from databases import Database
-from harness.records import all_records
+from harness.log_records import all_records
 from shop_with_outbox import SMALL, Died, failing
 
 

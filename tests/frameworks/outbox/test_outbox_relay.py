@@ -9,7 +9,7 @@ import pytest
 
 from cairnlog import JobState, Outbox, Store
 from databases import new_database
-from harness.records import all_records
+from harness.log_records import all_records
 from shop_with_outbox import SMALL, failing
 from test_outbox import add, relay_and_die, replace_all_log_files, rows, work
 

@@ -356,7 +356,7 @@ impl Summary {
         }
         if self.ended_records > 0 {
             text.push_str(&format!(
-                ", {} of ended delays and transactions skipped",
+                ", {} of ended delays, ended transactions and deleted topics skipped",
                 counted(self.ended_records, "record")
             ));
         }

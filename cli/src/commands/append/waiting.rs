@@ -28,6 +28,8 @@ const PROPERTY_FIRST_HALF: &str = "TRAN_PREPARED_QUEUE_OFFSET";
 /// A field of records that name the one which they replace. The number is -1 minus its physical
 /// offset.
 const REPLACES: &str = "\"prepared_transaction_offset\":-";
+/// The field of the records of a deleted topic.
+const DELETED: &str = "\"topic_deleted\"";
 /// The property with the time of a message that waits for it, or did so.
 const PROPERTY_DUE: &str = "TIMER_OUT_MS";
 /// A property of records that cancel a waiting message: its unique key, or topic and key.
@@ -106,6 +108,8 @@ struct Record<'a> {
     #[serde(borrow)]
     topic: Cow<'a, str>,
     #[serde(default)]
+    topic_deleted: bool,
+    #[serde(default)]
     physical_offset: i64,
     #[serde(default)]
     queue_offset: u64,
@@ -129,7 +133,8 @@ impl HeldRecords {
     /// Returns whether to append a line at once. Otherwise the line is held back or skipped.
     pub(super) fn passes(&mut self, number: u64, line: &[u8]) -> bool {
         let names = |name: &str| memmem::find(line, name.as_bytes()).is_some();
-        if ![PROPERTY_REAL_TOPIC, PROPERTY_DUE, OP_TOPIC, REPLACES].into_iter().any(names) {
+        if ![PROPERTY_REAL_TOPIC, PROPERTY_DUE, OP_TOPIC, REPLACES, DELETED].into_iter().any(names)
+        {
             return true;
         }
         // The appending thread reports the error in this line.
@@ -139,6 +144,12 @@ impl HeldRecords {
         let Ok(record) = serde_json::from_slice::<Record<'_>>(line) else {
             return true;
         };
+        if record.topic_deleted {
+            // It can be a delayed message that was delivered.
+            self.end_delayed(&record);
+            self.ended += 1;
+            return false;
+        }
         self.uncounted_bytes += line.len() + ENTRY_BYTES;
         let is_waiting = record.properties.contains_key(PROPERTY_REAL_TOPIC);
         let named = record.prepared_transaction_offset;

@@ -63,6 +63,10 @@ fn wanted_by(command: &Cat) -> Result<Wanted<'_>, Failure> {
             "--after-offset cannot be used with both --unpack and --max, because a page can end \
              inside a pack, whose messages share one offset",
         )
+    } else if command.name.is_some() && command.unpack && command.max.is_some() {
+        Some(
+            "--name cannot be used with both --unpack and --max, because a name commits whole packs",
+        )
     } else {
         None
     };

@@ -1,6 +1,6 @@
 //! Prints messages up to a number, and reports damage at its place between them.
 
-use cairnlog::MessageView;
+use cairnlog::{MessageView, Topics};
 
 use crate::arguments::Cat;
 use crate::failure::{Failure, Outcome, report};
@@ -11,6 +11,8 @@ use crate::snapshot::{Found, Search, Snapshot, Wanted};
 pub(super) struct Printer<'a> {
     command: &'a Cat,
     output: Output,
+    /// Only if all records are printed, also those of deleted topics.
+    topics: Option<Topics>,
     printed: u64,
     max: u64,
     has_damage: bool,
@@ -20,7 +22,9 @@ impl<'a> Printer<'a> {
     pub(super) fn new(command: &'a Cat) -> Self {
         let last = command.last.filter(|_| command.reverse);
         let max = command.max.into_iter().chain(last).min().unwrap_or(u64::MAX);
-        Self { command, output: Output::new(), printed: 0, max, has_damage: false }
+        let prints_all = command.shape.json && command.topic.is_none();
+        let topics = prints_all.then(|| Topics::read(&command.dir).ok()).flatten();
+        Self { command, output: Output::new(), topics, printed: 0, max, has_damage: false }
     }
 
     pub(super) fn wants_more(&self) -> bool {
@@ -62,7 +66,9 @@ impl<'a> Printer<'a> {
         let record = message.record();
         let shape = &self.command.shape;
         if shape.json {
-            return self.output.json(&MessageJson::stored(&record));
+            let mut json = MessageJson::stored(&record);
+            json.topic_deleted = self.topics.as_ref().is_some_and(|it| it.has_deleted(&record));
+            return self.output.json(&json);
         }
         match shape.body_of(&record) {
             Ok(body) => self.output.message(shape, &record, &body),

@@ -67,8 +67,11 @@ fn has_lost(
 ) -> Result<bool, Failure> {
     if !Store::is_log_alone(&command.dir)?
         && let Ok(reader) = open::queues(&command.dir, options)
-        && reader.queue_range(topic, id).is_ok()
+        && let Ok(range) = reader.queue_range(topic, id)
     {
+        if range.is_some_and(|range| range.end.get() <= from) {
+            return Ok(false);
+        }
         let filter = wanted.filter.clone().unwrap_or_else(Filter::all);
         let tail = reader.tail(topic, id, QueueOffset::new(from), filter);
         return Ok(tail.is_err_and(|error| error.status() == Status::OffsetOutOfRange));

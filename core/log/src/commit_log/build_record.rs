@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::stored_body::checked_content;
+use super::content_size::{RAISE_SIZE, checked_content};
 use crate::files::codec::batch::{BatchItems, SharedProperties, check_plain, check_uncompressed};
 use crate::files::codec::inherited::has_store_properties;
 use crate::files::codec::pack::check_unmarked;
@@ -558,9 +558,6 @@ pub fn properties_of<'m>(message: &Message<'m>, raw: &'m [u8]) -> PropertySource
         ..PropertySource::raw(raw)
     }
 }
-
-/// The advice for a message that is too large.
-pub const RAISE_SIZE: &str = "set a larger max_message_size_bytes";
 
 /// Fails if a body has more bytes than `max_message_size_bytes`.
 #[inline]

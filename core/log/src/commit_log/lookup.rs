@@ -103,7 +103,7 @@ pub(crate) fn record_before(log: &MappedFileQueue, offset: u64) -> Option<Messag
 
 /// Fails if a physical offset of the readable log is in damage.
 #[cold]
-fn check_undamaged_at(log: &MappedFileQueue, offset: u64) -> Result<()> {
+pub(crate) fn check_undamaged_at(log: &MappedFileQueue, offset: u64) -> Result<()> {
     let border = border_before(log, offset + 1)?;
     Records::new(log, border..border + 1, CrcCheck::Verify).next_or_fail().map(drop)
 }

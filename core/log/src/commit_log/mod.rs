@@ -6,6 +6,7 @@
 //! | Module | Job |
 //! |---|---|
 //! | `stored_body` | compresses a body, and checks a pack |
+//! | `content_size` | limits the content of a compressed body |
 //! | `build_record` | checks a message, and builds its record |
 //! | `append`, `append_lock` | give the record its offsets and its time, and write it |
 //! | `topics` | has the next queue offset of each queue |
@@ -42,6 +43,7 @@ mod append;
 mod append_lock;
 mod block_index;
 mod build_record;
+mod content_size;
 mod damage;
 pub(crate) mod dledger;
 pub(crate) mod durable;
@@ -73,14 +75,13 @@ pub use block_index::BlockIndex;
 pub(crate) use block_index::{BlockIndexWriter, BlockLocator, Query, remove_block_index};
 pub use build_record::Delayed;
 pub(crate) use build_record::{MessageKind, check_batch_size, check_body_size};
-pub use build_record::{
-    RAISE_SIZE, RecordBuilder, check_key, check_queue_id, check_topic, properties_of,
-};
+pub use build_record::{RecordBuilder, check_key, check_queue_id, check_topic, properties_of};
+pub use content_size::RAISE_SIZE;
 pub(crate) use damage::record_after_damage;
 pub use entries::{Entries, LogEntry, StoredLog};
 pub(crate) use free_space::FreeSpace;
 pub use lookup::{border_before, find_at, is_border, layout_at};
-pub(crate) use lookup::{check_is_border, record_before};
+pub(crate) use lookup::{check_is_border, check_undamaged_at, record_before};
 pub use message_view::MessageView;
 #[cfg(any(test, feature = "test-hooks"))]
 pub use message_view::RECORDS_READ;

@@ -250,6 +250,12 @@ impl LogEnd {
 }
 
 impl Plan {
+    /// Whether it cuts records that may have been synced, and so have been read as durable.
+    pub(crate) fn may_cut_durable(&self, before: LastShutdown) -> bool {
+        self.tail.is_some() && self.copy == CopyOfTail::Must
+            || durable_end_after(before, self.end).is_some()
+    }
+
     /// Whether it cuts the log inside a marked batch, because it did not read its beginning.
     pub(crate) fn cuts_batch(&self, queue: &MappedFileQueue) -> bool {
         let is_continued = |last: MessageView| {

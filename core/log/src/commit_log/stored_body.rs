@@ -3,15 +3,14 @@
 
 use std::borrow::Cow;
 
-use super::build_record::{RAISE_SIZE, properties_of};
-use crate::files::codec::compression::MAX_CONTENT_BYTES;
-use crate::files::codec::content::{compressed, content_of_new};
+use super::build_record::properties_of;
+use super::content_size::{check_content_size, checked_content};
+use crate::files::codec::content::compressed;
 use crate::files::codec::pack::{check_pack, has_inherited_mark, has_pack_mark};
 use crate::files::codec::properties::PROPERTY_PACK;
-use crate::files::codec::record::sys_flag::{COMPRESSED, COMPRESSION_METHOD};
-use crate::runtime::error::{Error, Result};
+use crate::files::codec::record::sys_flag::COMPRESSION_METHOD;
+use crate::runtime::error::Result;
 use crate::types::message::{Compression, Message};
-use crate::types::status::Status;
 
 /// A message with the body that the log gets.
 #[derive(Debug)]
@@ -58,34 +57,4 @@ impl<'m> StoredBody<'m> {
     pub fn message(&self) -> Message<'_> {
         Message { body: &self.body, properties: &self.properties, ..self.message }
     }
-}
-
-/// The content of a new message. If its body is marked as compressed, fails unless each reader can
-/// decompress it to at most `max_bytes`.
-pub(super) fn checked_content(body: &[u8], sys_flag: i32, max_bytes: u32) -> Result<Cow<'_, [u8]>> {
-    if sys_flag & COMPRESSED == 0 || body.is_empty() {
-        return Ok(Cow::Borrowed(body));
-    }
-    let max = MAX_CONTENT_BYTES.min(max_bytes as usize);
-    match content_of_new(body, sys_flag, max)? {
-        None => Err(too_large("the body is too large when it is decompressed", max, "more")),
-        Some(content) if content.is_empty() => {
-            Err(Error::new(Status::BodyEmpty, "the compressed body has no content"))
-        }
-        Some(content) => Ok(Cow::Owned(content)),
-    }
-}
-
-fn check_content_size(bytes: usize, max_bytes: u32) -> Result<()> {
-    let max = MAX_CONTENT_BYTES.min(max_bytes as usize);
-    if bytes <= max {
-        return Ok(());
-    }
-    Err(too_large("the body is too large before its compression", max, &bytes.to_string()))
-}
-
-fn too_large(what: &'static str, max: usize, found: &str) -> Error {
-    let error =
-        Error::new(Status::BodyTooLarge, what).expected(format!("at most {max} bytes"), found);
-    if max < MAX_CONTENT_BYTES { error.advise(RAISE_SIZE) } else { error }
 }

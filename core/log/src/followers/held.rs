@@ -50,7 +50,7 @@ impl LockedName {
                     return Ok(None);
                 }
                 Err(LockRefused::Failed(error)) if error.kind() != ErrorKind::WouldBlock => {
-                    return Err(Error::io("cannot lock", error).at_path(path));
+                    return Err(with_advice(Error::io("cannot lock", error).at_path(path)));
                 }
                 Err(_) => {
                     let error = Error::new(Status::StoreLocked, "another scan holds this name");
@@ -95,11 +95,11 @@ impl HeldName {
     }
 
     /// The committed offset, or `None` if the name is new. Fails unless a scan can continue there.
-    pub(crate) fn committed(&self) -> Result<Option<PhysicalOffset>> {
+    pub(crate) fn committed(&self, skips_damage: bool) -> Result<Option<PhysicalOffset>> {
         let Some(position) = self.with_file(&mut |locked| locked.saved.clone())?.position else {
             return Ok(None);
         };
-        match position.check_can_continue(&self.log, &self.path) {
+        match position.check_can_continue(&self.log, &self.path, skips_damage) {
             // The scan reports lost files, or skips them.
             Err(error) if error.status() != Status::MissingFile => Err(error),
             _ => Ok(Some(PhysicalOffset::new(position.offset))),
@@ -231,16 +231,19 @@ fn path_of(log: &MappedFileQueue, name: &str) -> Result<PathBuf> {
 
 /// Creates the file of a name, unless another scan has just done that.
 fn create(disk: &dyn Disk, directory: &Path, path: &Path) -> Result<()> {
-    let advise = |error: Error| match error.status() {
-        Status::PermissionDenied => error.advise("a follower must be able to write in followers/"),
-        _ => error,
-    };
     if !disk.has_directory(directory) {
-        disk.create_inside(directory).or_fail("cannot create", directory).map_err(advise)?;
+        disk.create_inside(directory).or_fail("cannot create", directory).map_err(with_advice)?;
     }
     disk.sync_parent(directory).or_fail("cannot sync", directory)?;
     match disk.create(path, FILE_BYTES as u64) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
-        created => created.or_fail("cannot create", path).map(drop).map_err(advise),
+        created => created.or_fail("cannot create", path).map(drop).map_err(with_advice),
+    }
+}
+
+fn with_advice(error: Error) -> Error {
+    match error.status() {
+        Status::PermissionDenied => error.advise("a follower must be able to write in followers/"),
+        _ => error,
     }
 }

@@ -84,7 +84,7 @@ pub fn followed_before(log: &MappedFileQueue, end: u64) -> Result<Followed> {
             if position.offset < end {
                 Ok(false)
             } else {
-                position.check(log, &path).map(|()| true)
+                position.check(log, &path, true).map(|()| true)
             }
         };
         match read_position(log.disk(), &path).and_then(|it| it.map(has_passed).transpose()) {
@@ -104,7 +104,7 @@ pub(crate) fn list(log: &MappedFileQueue, look: &dyn Fn()) -> Result<Vec<Followe
         // The follower can know more of the log than this process.
         look();
         let offset = position.as_ref().map_or(0, |position| position.offset);
-        let check = |position: Position| position.check_can_continue(log, &path);
+        let check = |position: Position| position.check_can_continue(log, &path, false);
         followers.push(FollowerInfo {
             name,
             offset: PhysicalOffset::new(offset),
@@ -116,9 +116,9 @@ pub(crate) fn list(log: &MappedFileQueue, look: &dyn Fn()) -> Result<Vec<Followe
     Ok(followers)
 }
 
-/// Lowers the names that are after the `end` of a recovered log. If recovery `has_cut_durable`
+/// Lowers the names that are after the `end` of a recovered log. If recovery `may_cut_durable`
 /// messages, it writes all names, so that a scan that has read these can no longer commit.
-pub(crate) fn fit_to_log(log: &MappedFileQueue, end: u64, has_cut_durable: bool) -> Result<()> {
+pub(crate) fn fit_to_log(log: &MappedFileQueue, end: u64, may_cut_durable: bool) -> Result<()> {
     let fit = |path: &Path| {
         let Some(saved) = Saved::read_at(log.disk(), path)? else { return Ok(()) };
         let Some(mut position) = saved.position.clone() else { return Ok(()) };
@@ -131,7 +131,7 @@ pub(crate) fn fit_to_log(log: &MappedFileQueue, end: u64, has_cut_durable: bool)
             let path = path.display();
             tracing::warn!(%path, from = position.offset, to = end, "a name follows the cut log");
             position = at_end;
-        } else if !has_cut_durable {
+        } else if !may_cut_durable {
             return Ok(());
         }
         let file = log.disk().open(path, Access::Write).or_fail("cannot open", path)?;
@@ -176,7 +176,10 @@ fn files_of(log: &MappedFileQueue) -> Result<Vec<(String, PathBuf)>> {
         listed => listed.or_fail("cannot list", &directory)?,
     };
     let names = entries.into_iter().filter_map(|name| name.into_string().ok());
-    let mut names: Vec<_> = names.filter(|name| check_name(name).is_ok()).collect();
+    let is_of_follower = |name: &String| {
+        check_name(name).is_ok() && !log.disk().has_directory(&directory.join(name))
+    };
+    let mut names: Vec<_> = names.filter(is_of_follower).collect();
     names.order_by(String::clone);
     Ok(names.into_iter().map(|name| (name.clone(), directory.join(name))).collect())
 }

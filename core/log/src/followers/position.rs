@@ -7,8 +7,8 @@
 use std::ops::Range;
 use std::path::Path;
 
-use crate::commit_log::MessageView;
 use crate::commit_log::presence::check_none_lost;
+use crate::commit_log::{MessageView, check_undamaged_at, is_border};
 use crate::files::codec::{read_i32, read_i64};
 use crate::files::mapped::MappedFileQueue;
 use crate::runtime::error::{Error, OrFail, Result};
@@ -46,29 +46,54 @@ impl Position {
         !other.record.is_empty() && self.stored_ms > other.stored_ms
     }
 
-    /// Fails if the log ends before this position, or has other bytes before it.
-    pub(super) fn check(&self, log: &MappedFileQueue, path: &Path) -> Result<()> {
-        let is_rewritten = || -> Result<bool> {
-            let Some(pin) = log.pin(self.record.start) else { return Ok(false) };
-            let length = (self.record.end - self.record.start) as usize;
-            let crc = pin.bytes().get(..length).map(crc32fast::hash);
-            pin.check(length.min(pin.bytes().len()))?;
-            Ok(crc != Some(self.crc))
+    /// Fails if the log ends before this position, or has other bytes before it. A caller that
+    /// `skips_damage` accepts a record that is only damaged.
+    pub(super) fn check(
+        &self,
+        log: &MappedFileQueue,
+        path: &Path,
+        skips_damage: bool,
+    ) -> Result<()> {
+        let refusal = |what, advice| {
+            let error = Error::new(Status::Corruption, what).at_path(path).at_offset(self.offset);
+            Err(error.advise(advice))
         };
-        if self.offset <= log.published() && (self.record.is_empty() || !is_rewritten()?) {
+        let is_in_log = self.offset <= log.published();
+        if is_in_log && (self.record.is_empty() || !self.has_other_bytes(log)?) {
             return Ok(());
         }
-        let what = "the log no longer has the message that this name has committed last: it is \
-                    damaged, or another program has cut or replaced the log";
-        let error = Error::new(Status::Corruption, what).at_path(path).at_offset(self.offset);
-        Err(error.advise(NAME_AN_OFFSET))
+        let is_damaged = is_in_log
+            && check_undamaged_at(log, self.record.start).is_err()
+            && is_border(log, self.offset);
+        if !is_damaged {
+            let what = "another program has cut or replaced the log since this name has committed";
+            return refusal(what, NAME_AN_OFFSET);
+        }
+        if skips_damage {
+            return Ok(());
+        }
+        let what = "the last message that this name has committed is damaged";
+        refusal(what, "open the scan with this offset, or let it skip damage")
+    }
+
+    fn has_other_bytes(&self, log: &MappedFileQueue) -> Result<bool> {
+        let Some(pin) = log.pin(self.record.start) else { return Ok(false) };
+        let length = self.record.end.saturating_sub(self.record.start) as usize;
+        let crc = pin.bytes().get(..length).map(crc32fast::hash);
+        pin.check(length.min(pin.bytes().len()))?;
+        Ok(crc != Some(self.crc))
     }
 
     /// Like [`Self::check`], but also fails if retention has removed the next message.
-    pub(super) fn check_can_continue(&self, log: &MappedFileQueue, path: &Path) -> Result<()> {
+    pub(super) fn check_can_continue(
+        &self,
+        log: &MappedFileQueue,
+        path: &Path,
+        skips_damage: bool,
+    ) -> Result<()> {
         let first = log.min_offset();
         if self.offset >= first || log.after_last_removed(self.offset).is_some() {
-            return self.check(log, path);
+            return self.check(log, path, skips_damage);
         }
         check_none_lost(log, self.offset)?;
         let what = "retention has removed messages that this name has not committed";

@@ -245,7 +245,7 @@ fn recover<D: DerivedFiles>(
     recover::apply(&mut plan, found.before, &log, path)?;
     let boot_id = environment.boot_id.unwrap_or(0);
     let before = found.before.notes.unwrap_or_default();
-    followers::fit_to_log(&log, plan.end, before.durable_offset > plan.end)?;
+    followers::fit_to_log(&log, plan.end, plan.may_cut_durable(found.before))?;
     let retention = RetentionNote {
         removed_ends: before.retention.removed_ends.before(log.min_offset()),
         is_log_alone: before.retention.is_log_alone && !options.consume_queue_enable,

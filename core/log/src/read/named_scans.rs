@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{ReadableLog, ScanOptions};
+use super::{OnDamage, ReadableLog, ScanOptions};
 use crate::commit_log::Scan;
 use crate::files::lock::wait_for_removal;
 use crate::followers::{self, FollowerInfo, HeldName};
@@ -57,13 +57,13 @@ impl ReadableLog {
     }
 
     fn continue_name(&self, held: &Arc<HeldName>, options: &ScanOptions<'_>) -> Result<Scan> {
-        let Some(from) = held.committed()? else {
+        let Some(from) = held.committed(options.on_damage == OnDamage::Skip)? else {
             return self.begin_name_at(held, PhysicalOffset::default(), options);
         };
         let scan = self.scan_holding(held, from, options)?;
         if scan.offset() > from {
             // 0 stands for the oldest message, but a name must not miss what was just removed.
-            held.committed()?;
+            held.committed(options.on_damage == OnDamage::Skip)?;
         }
         Ok(scan)
     }
@@ -81,7 +81,7 @@ impl ReadableLog {
             // A removal that has begun before does not know of this position.
             self.files_now()?.store_path.iter().for_each(|store_path| wait_for_removal(store_path));
             self.look_now();
-            match held.committed() {
+            match held.committed(options.on_damage == OnDamage::Skip) {
                 Err(error) if error.status() == Status::OffsetOutOfRange && from.get() == 0 => {}
                 committed => return committed.map(|_| scan),
             }

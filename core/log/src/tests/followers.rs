@@ -9,8 +9,8 @@ use super::scene::{Scene, fill};
 use crate::test_hooks::fault_disk::{Call, Hits};
 use crate::test_hooks::{PATIENCE, SEGMENT};
 use crate::{
-    DamagePolicy, Error, FlushMode, Log, Message, PhysicalOffset, ReadOnlyLog, ReadableLog, Scan,
-    ScanOptions, Status, WhenFull,
+    DamagePolicy, Error, FlushMode, Log, Message, OnDamage, PhysicalOffset, ReadOnlyLog,
+    ReadableLog, Scan, ScanOptions, Status, WhenFull,
 };
 
 fn scene() -> Scene {
@@ -196,6 +196,38 @@ fn a_repair_lowers_a_name_and_ends_its_open_scan() {
     assert_eq!(scan.commit().unwrap_err().status(), Status::Corruption);
     drop(scan);
     assert_eq!(forward(&log, 9), "x y z");
+}
+
+#[test]
+fn a_cut_after_a_kill_ends_a_scan_that_has_not_committed() {
+    let scene = scene();
+    let log = scene.open().unwrap();
+    append(&log, "a");
+    let last = log.append(&Message::new("t", b"b")).unwrap().physical_offset;
+    // The checkpoint of this copy knows of no sync.
+    let mut killed = scene.copy();
+    killed.boot_id = crate::sys::boot_id().unwrap_or(0);
+    let reader = reader(&killed);
+    let mut scan = reader.scan_with(&uplink()).unwrap();
+    assert_eq!(take(&mut scan, 9), "a b");
+    killed.overwrite(last.get() + 88, b"?");
+    let log = killed.open().unwrap();
+    append(&log, "x y");
+    assert_eq!(scan.commit().unwrap_err().status(), Status::Corruption);
+    drop(scan);
+    assert_eq!(forward(&log, 9), "a x y");
+}
+
+#[test]
+fn damage_to_the_last_committed_message_stops_no_scan_that_skips_damage() {
+    let scene = scene();
+    let log = scene.open().unwrap();
+    append(&log, "a b");
+    forward(&log, 1);
+    scene.overwrite(88, b"?");
+    assert!(refusal(&log, &uplink()).to_string().contains("is damaged"));
+    let mut scan = log.scan_with(&uplink().on_damage(OnDamage::Skip)).unwrap();
+    assert_eq!(take(&mut scan, 9), "b");
 }
 
 #[test]

@@ -68,7 +68,11 @@ impl AnyQueues {
             Self::Local(reading) => rules.read(reading, end, request),
             Self::Remote(queues) => {
                 let read = |is_listed| {
-                    if is_listed { rules.read_remote(&**queues, request) } else { Ok(no_queue()) }
+                    if is_listed {
+                        rules.check_remote(request, queues.read(request)?)
+                    } else {
+                        Ok(no_queue())
+                    }
                 };
                 unless_closed(&**queues, queues.is_listed(request.topic).and_then(read), nothing)
             }

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use cairnlog_log::internals::{FollowLog, SyncingEnd};
 
-use super::{Loss, QueueBatch, ReadRequest, Reading, RemoteQueues, signed};
+use super::{Loss, QueueBatch, ReadRequest, Reading, signed};
 use crate::runtime::error::Result;
 use crate::types::offset::QueueOffset;
 use crate::types::status::{ReadOutcome, Status};
@@ -82,13 +82,13 @@ impl TailRules {
         }
     }
 
-    /// Reads for a tail of a cluster, whose brokers do not tell whose messages they have removed.
-    pub(crate) fn read_remote(
+    /// Checks a read for a tail of a cluster, whose brokers do not tell whose messages they have
+    /// removed.
+    pub(crate) fn check_remote(
         &self,
-        queues: &dyn RemoteQueues,
         request: &ReadRequest<'_>,
+        batch: QueueBatch,
     ) -> Result<QueueBatch> {
-        let batch = queues.read(request)?;
         if self.is_strict && request.offset > 0 && batch.outcome == ReadOutcome::OffsetTooSmall {
             return Err(Loss::Certain.error(request.offset.cast_unsigned()));
         }

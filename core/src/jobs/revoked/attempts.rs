@@ -18,7 +18,7 @@ use cairnlog_log::internals::find_at;
 
 use super::{Revocation, SPARED_BYTES, group_queue_hash, is_listed, queue_hash};
 use crate::files::codec::RecordView;
-use crate::files::codec::properties::{PROPERTY_RUNNING, PROPERTY_STOPS};
+use crate::files::codec::properties::{PROPERTY_DELETES, PROPERTY_RUNNING, PROPERTY_STOPS};
 use crate::indexes::sorted_set::Entry;
 use crate::job_types::jobs::JobState;
 use crate::jobs::Jobs;
@@ -90,6 +90,7 @@ impl Revocation {
     /// The properties of the control record, in a log with files of this size.
     pub(crate) fn properties(&self, file_bytes: u64) -> Vec<(&'static str, String)> {
         let mut properties = vec![(PROPERTY_STOPS, self.stops.to_string())];
+        properties.extend(self.deletes.then(|| (PROPERTY_DELETES, true.to_string())));
         properties.extend(self.running.encode(file_bytes).map(|text| (PROPERTY_RUNNING, text)));
         properties
     }

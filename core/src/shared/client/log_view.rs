@@ -1,13 +1,13 @@
 //! The log as one process knows it: from its own view of the files, and from the leader's answers.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use cairnlog_log::internals::KnownEnds;
 use cairnlog_log::{MessageView, Pending};
 
-use super::tail_syncs::TailSyncs;
+use super::tail_syncs::{SyncsForTails, TailSyncs};
 use crate::backend::{Backend, Positions, Waiting};
 use crate::delivery::read::{LeaderLog, QueueBatch, ReadRequest, WaitFuture};
 use crate::files::codec::RecordView;
@@ -62,7 +62,7 @@ impl LogView {
             readable_to: AtomicU64::default(),
             appended: AtomicU64::default(),
             unsynced: Mutex::default(),
-            tail_syncs: TailSyncs::new(own.clone()),
+            tail_syncs: TailSyncs::new(Weak::<Self>::clone(own)),
         });
         view.reader.follower.set_leader(Arc::downgrade(&view) as _);
         view
@@ -142,14 +142,6 @@ impl LogView {
             let what = "the disk has lost the message before it was durable";
             Err(Error::new(Status::Io, what).with_appended(*lost))
         })
-    }
-
-    /// Beside a stalled leader, tails continue with what is durable, and keep their timeouts.
-    pub(super) fn sync_for_tails(&self) -> Result<()> {
-        match self.election.ask_within(Limit::now()).sync_for_tails() {
-            Err(error) if error.status() == Status::WaitTimeout => Ok(()),
-            synced => synced.map(|positions| _ = self.advance(positions)),
-        }
     }
 
     /// Call this after a call that appends. The leader may have an async store.
@@ -236,6 +228,16 @@ impl LogView {
             }
         }
         Ok(end)
+    }
+}
+
+impl SyncsForTails for LogView {
+    /// Beside a stalled leader, tails continue with what is durable, and keep their timeouts.
+    fn sync_for_tails(&self) -> Result<()> {
+        match self.election.ask_within(Limit::now()).sync_for_tails() {
+            Err(error) if error.status() == Status::WaitTimeout => Ok(()),
+            synced => synced.map(|positions| _ = self.advance(positions)),
+        }
     }
 }
 

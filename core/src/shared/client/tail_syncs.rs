@@ -6,19 +6,23 @@ use std::sync::{Arc, Weak};
 use cairnlog_log::Pending;
 use cairnlog_log::internals::{FlushGroups, store_closed};
 
-use super::log_view::LogView;
 use crate::runtime::error::Result;
 use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake};
 
+/// Asks the leader for a sync, and waits for it.
+pub(super) trait SyncsForTails: Send + Sync {
+    fn sync_for_tails(&self) -> Result<()>;
+}
+
 #[derive(Debug)]
 pub(crate) struct TailSyncs {
-    view: Weak<LogView>,
+    view: Weak<dyn SyncsForTails>,
     groups: Arc<FlushGroups>,
     thread: OnDemandThread,
 }
 
 impl TailSyncs {
-    pub(super) fn new(view: Weak<LogView>) -> Self {
+    pub(super) fn new(view: Weak<dyn SyncsForTails>) -> Self {
         Self { view, groups: Arc::default(), thread: OnDemandThread::default() }
     }
 
@@ -42,7 +46,7 @@ impl TailSyncs {
     }
 }
 
-fn serve(view: &Weak<LogView>, groups: &FlushGroups, signal: &Signal) {
+fn serve(view: &Weak<dyn SyncsForTails>, groups: &FlushGroups, signal: &Signal) {
     while signal.wait(None) != Wake::Stopped {
         let group = groups.take();
         if group.is_wanted() {

@@ -66,7 +66,9 @@ impl World {
     fn append(&mut self, store: &Store, count: usize, has_jobs: bool) {
         for _ in 0..count {
             self.count += 1;
-            let (topic, queue_id, key) = (self.pick(&TOPICS), self.pick(&QUEUES), self.pick(&KEYS));
+            let topic = self.pick(&TOPICS);
+            let queue_id = self.pick(&QUEUES);
+            let key = self.pick(&KEYS);
             let sent = Sent { number: self.count, topic, queue_id, key };
             let body = sent.body();
             let own_key = format!("own-{}", sent.number);

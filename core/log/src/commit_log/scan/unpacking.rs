@@ -11,7 +11,7 @@ use crate::files::codec::RecordView;
 use crate::files::codec::pack::{Unpacked, is_packed, unpack};
 use crate::files::codec::record::RecordLayout;
 use crate::files::mapped::Pin;
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
 
 /// After a pack of this size, a call that reads ahead ends. So it holds one such pack at a time.
 const LARGE_PACK_BYTES: usize = 64 << 10;
@@ -65,7 +65,8 @@ impl Unpacking {
                 None => self.step_to_record(scan)?,
             };
             match layout.filter(|layout| self.is_worth_unpacking(*layout, scan)) {
-                Some(layout) => self.unpack(layout, scan)?,
+                Some(layout) if self.unpack(layout, scan)? => {}
+                Some(layout) => return Ok(Some(layout)),
                 None => return Ok(layout),
             }
         }
@@ -98,9 +99,10 @@ impl Unpacking {
         })
     }
 
-    /// Replaces the pinned record by its messages.
-    fn unpack(&mut self, layout: RecordLayout, scan: &Scan) -> Result<()> {
-        let Some(pin) = &self.pin else { return Ok(()) };
+    /// Replaces the pinned record by its messages. Returns false for a single message whose body
+    /// cannot be decompressed. It stays as it is stored, so that it fails only its own `body`.
+    fn unpack(&mut self, layout: RecordLayout, scan: &Scan) -> Result<bool> {
+        let Some(pin) = &self.pin else { return Ok(true) };
         let stored = view(pin, layout);
         let border = if scan.is_reverse() { stored.stored_end() } else { stored.physical_offset() };
         self.before_pack = border.get();
@@ -114,6 +116,10 @@ impl Unpacking {
         }
         // A page that was lost meanwhile is the true cause of a failure.
         pin.check(layout.size as usize)?;
+        if unpacked.as_ref().is_err_and(Error::is_damage) && !stored.tagging().has_items() {
+            self.failed = None;
+            return Ok(false);
+        }
         let Unpacked { bytes, mut records } =
             unpacked.map_err(|error| error.at_path(pin.file().path()))?;
         if !scan.is_reverse() {
@@ -123,7 +129,7 @@ impl Unpacking {
         self.is_large = bytes.len() >= LARGE_PACK_BYTES;
         self.rest = records;
         self.pin = Some(Pin::of_bytes(bytes));
-        Ok(())
+        Ok(true)
     }
 }
 

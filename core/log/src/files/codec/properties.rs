@@ -135,6 +135,8 @@ pub const PROPERTY_TTL_END: &str = "CAIRN_TTL_END_MS";
 pub const PROPERTY_CONTROL_KIND: &str = "CAIRN_NOTE";
 /// The property of a revocation that says whether running attempts must stop.
 pub const PROPERTY_STOPS: &str = "CAIRN_STOPS";
+/// The property of a purge that also deletes its topic.
+pub const PROPERTY_DELETES: &str = "CAIRN_DELETES";
 /// The property of a revocation with the attempts that were running.
 pub const PROPERTY_RUNNING: &str = "CAIRN_RUNNING";
 /// The property of a job from an outbox, with the id of its row.

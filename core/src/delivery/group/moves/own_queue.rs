@@ -34,7 +34,8 @@ pub(crate) fn append_to_own_queue(
     clock: &HeldClock<'_>,
     message: &MessageView,
 ) -> Result<AppendResult> {
-    let (topic, queue_id) = (message.topic(), message.queue_id());
+    let topic = message.topic();
+    let queue_id = message.queue_id();
     let first = message.queue_offset().get();
     let before = last_span(writer, &topic, queue_id)?;
     let start = if before.end == first { before.start } else { first };

@@ -134,6 +134,7 @@ const TABLE: &[(&str, &[Handling])] = &[
     // Notes for the job table.
     (name::PROPERTY_CONTROL_KIND, &[NotAppended]),
     (name::PROPERTY_STOPS, &[]),
+    (name::PROPERTY_DELETES, &[]),
     (name::PROPERTY_RUNNING, &[]),
     // Outboxes, and the results of jobs.
     (name::PROPERTY_OUTBOX, &[NotAppended]),

@@ -38,11 +38,12 @@ public final class LogScan implements Iterator<MessageView>, Iterable<MessageVie
 
   /**
    * Saves the position of a scan with a {@linkplain ScanOptions#name name}, and syncs it. The next
-   * scan with that name begins after the messages that this one has returned or filtered out.
+   * scan with that name begins after the messages that this one has returned or filtered out. The
+   * iterator of a {@link #stream()} takes a message from the scan already in {@code hasNext}.
    *
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if the scan has no name
-   * @throws CorruptionException if a repair has cut the log since the scan began, or the store was
-   *     replaced
+   * @throws CorruptionException if a repair has cut the log since the scan began, or its file was
+   *     deleted
    * @throws StoreClosedException if the scan or its store is closed
    */
   public void commit() {
