@@ -2801,7 +2801,7 @@ int64_t cairn_cursor_offset(const struct cairn_cursor *cursor);
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the cursor has no name, and
 // `CAIRN_STATUS_STORE_CLOSED` if its store is closed. Gives `CAIRN_STATUS_CORRUPTION` if a repair
-// has cut the log since the cursor was opened, or the store was replaced.
+// has cut the log since the cursor was opened, or its file was deleted.
 //
 // Also in cairnlog-lite.
 CAIRN_MUST_CHECK

@@ -377,9 +377,14 @@ class Scan:
         to time, so that the caller lets other tasks run. Does not block.
         """
     def commit(self) -> None:
-        """Saves."""
+        """Saves the position of a scan with a `name`, and syncs it. The next scan with that name
+        begins after the messages that this one has returned or filtered out.
+
+        Raises InvalidArgumentError if the scan has no name. Raises CorruptionError if a
+        repair has cut the log since the scan began, or its file was deleted.
+        """
     def _commit_at(self, offset: int) -> None:
-        """Saves."""
+        """Like `commit`, for an earlier `offset` of the scan."""
     def _check_may_wait(self, waits: bool) -> None:
         """Raises InvalidArgumentError if a reverse scan `waits`."""
     def _take_contents(self) -> list[bytes] | None:

@@ -175,7 +175,6 @@ impl Delivery {
     /// message.
     ///
     /// A listener can call this. Its result then does not count for this message.
-    #[expect(clippy::must_use_candidate, reason = "false needs no action")]
     pub fn give_back(&self) -> bool {
         self.end(|consumer| Ok(consumer.release(self))).unwrap_or(false)
     }
