@@ -227,7 +227,7 @@ fn only_messages_that_wait_are_copied_as_such() {
     let arguments = ["append", &store, "--format", "jsonl", "--segment-size", "64K"];
     let input: String = lines.iter().map(|line| format!("{line}\n")).collect();
     stdout_of(&run_with_input(&arguments, input.as_bytes()));
-    let copied = records(&store);
+    let copied = json_lines(stdout_of(&run(&["cat", &store, "--json"])).as_bytes());
     let found: Vec<_> = copied.iter().map(|record| record["body"].as_str().unwrap()).collect();
     let delivered = ["delivered by RocketMQ", "in a batch", "own level"];
     let waiting = ["appended after it was cancelled", "waits", "level waits"];
