@@ -43,8 +43,6 @@ struct Listed {
     stored_ms: i64,
     /// The messages in a pack. Their flags count from 1.
     packed: Vec<Labels>,
-    /// Whether the body is not what its system flag says.
-    is_garbled: bool,
     is_forged: bool,
     is_damaged: bool,
 }
@@ -150,6 +148,7 @@ impl World {
             };
             let message = Message::new(topic, &body).tag(tag).keys(keys);
             let count = if kind == 3 { 2 + self.below(5) } else { 1 };
+            // Such a body is not what its system flag says. A scan still returns its message.
             let is_garbled = kind == 4 && self.below(8) == 0;
             let in_pack = if kind == 5 || kind == 6 { 1 + self.below(PACKED) } else { 0 };
             let packed: Vec<_> = (0..in_pack).map(|_| self.labels()).collect();
@@ -187,7 +186,6 @@ impl World {
                     labels: Labels { tag: if in_pack > 0 { "" } else { tag }, keys },
                     stored_ms: placed.store_timestamp_ms,
                     packed: packed.clone(),
-                    is_garbled,
                     is_forged: kind == 0,
                     is_damaged: false,
                 });
@@ -322,10 +320,9 @@ impl World {
         }
         let mut seen = Seen::default();
         for listed in within {
-            let Listed { range, is_garbled, is_damaged, .. } = listed;
+            let Listed { range, is_damaged, .. } = listed;
             let wanted = listed.wanted(options);
-            if !(*is_damaged || *is_garbled && options.unpack && listed.has_topic_and_time(options))
-            {
+            if !*is_damaged {
                 seen.messages.extend(wanted);
                 continue;
             }

@@ -1,6 +1,7 @@
 package io.cairnlog;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
@@ -81,7 +82,9 @@ class PackTest extends StoreTestCase {
       refused(Status.BATCH_ILLEGAL, () -> store.appendPacked(batchOf(List.of()), Compression.LZ4));
       appendUnreadable(store);
       assertThrows(CorruptionException.class, () -> store.scan().next().unpack());
-      assertThrows(CorruptionException.class, () -> store.scan(UNPACK).hasNext());
+      LogScan unpacked = store.scan(UNPACK);
+      assertThrows(CorruptionException.class, unpacked.next()::body);
+      assertFalse(unpacked.hasNext());
     }
   }
 }
