@@ -65,7 +65,8 @@ fn wanted_by(command: &Cat) -> Result<Wanted<'_>, Failure> {
         )
     } else if command.name.is_some() && command.unpack && command.max.is_some() {
         Some(
-            "--name cannot be used with both --unpack and --max, because a name commits whole packs",
+            "--name cannot be used with both --unpack and --max, because a name commits whole \
+             packs",
         )
     } else {
         None
