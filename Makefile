@@ -145,7 +145,8 @@ first-steps: python-package
 
 # Checks formatting and lints of all languages except Java. A warning is an error. The last commands
 # check what no other part of this tier builds: the log without the hooks of the tests, as users
-# build it, the documentation of both crates, and the models of `loom`.
+# build it, the engine without its features, the documentation of both crates, and the models of
+# `loom`.
 lint:
 	tools/supply/lint.sh
 	$(PYTHON) tools/bindings/generate.py --check
@@ -157,6 +158,7 @@ lint:
 	$(CARGO) clippy $(all) --all-targets -- -D warnings
 	$(CARGO) clippy $(all) --test cluster -- -D warnings
 	$(CARGO) clippy --locked -p cairnlog-log --all-targets -- -D warnings
+	$(CARGO) clippy --locked -p cairnlog --no-default-features -- -D warnings
 	RUSTDOCFLAGS=-Dwarnings $(CARGO) doc --no-deps --locked -p cairnlog-log -p cairnlog
 	CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/loom $(CARGO) clippy --locked \
 		--manifest-path tests/checkers/loom/Cargo.toml -- -D warnings

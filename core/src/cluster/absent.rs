@@ -38,6 +38,10 @@ impl ClusterHandle {
         match *self {}
     }
 
+    pub(crate) fn max_message_size_bytes(&self) -> u32 {
+        match *self {}
+    }
+
     pub(crate) fn check_row(&self, _: &Message<'_>) -> Result<i64> {
         match *self {}
     }

@@ -61,6 +61,10 @@ impl ClusterHandle {
         self.child.get().map_or(&self.cluster, |child| child.last_opened())
     }
 
+    pub(crate) fn max_message_size_bytes(&self) -> u32 {
+        self.last_opened().client().options.max_message_size_bytes
+    }
+
     /// Checks the job of an outbox as far as that needs no request, so a child does not connect.
     /// Returns the delay of its level in milliseconds.
     pub(crate) fn check_row(&self, message: &Message<'_>) -> Result<i64> {

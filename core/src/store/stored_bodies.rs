@@ -42,9 +42,7 @@ impl Kind {
     pub(super) fn check_growth(&self, input: Input, bytes: Range<usize>) -> Result<()> {
         let end = bytes.end;
         input.check_growth(bytes, || match (self, input) {
-            (Self::Cluster(handle), Input::Batch) => {
-                Ok(handle.of_this_process().max_message_size_bytes())
-            }
+            (Self::Cluster(handle), Input::Batch) => Ok(handle.max_message_size_bytes()),
             // The body may still be compressed.
             (Self::Cluster(_), Input::Body) => Ok(MAX_CONTENT_BYTES as u32),
             _ => self.size_limit_for(end),
@@ -54,7 +52,7 @@ impl Kind {
     /// Checks a body that its program has compressed. The size of its content is not known before.
     fn compressed_body<'m>(&self, message: &Message<'m>) -> Result<StoredBody<'m>> {
         if let Self::Cluster(handle) = self {
-            return StoredBody::of(message, handle.of_this_process().max_message_size_bytes());
+            return StoredBody::of(message, handle.max_message_size_bytes());
         }
         match StoredBody::of(message, self.size_limit_for(0)?) {
             Err(error) if error.status() == Status::BodyTooLarge => {

@@ -89,10 +89,6 @@ impl Cluster {
         &self.offsets.client
     }
 
-    pub(crate) fn max_message_size_bytes(&self) -> u32 {
-        self.client().options.max_message_size_bytes
-    }
-
     fn timers(&self) -> Timers<'_> {
         Timers { client: self.client(), queues: &self.offsets.queues }
     }
