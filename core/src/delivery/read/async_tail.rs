@@ -41,6 +41,7 @@ const MAX_READS: usize = 16;
 /// # options.segment_size_bytes = 1 << 20;
 /// # let store = Store::open(directory.path(), &options)?;
 /// # store.append(&Message::new("orders", b"20 pears"))?;
+/// # store.flush()?;
 /// # store.wait_dispatched(store.max_offset(), std::time::Duration::from_secs(10))?;
 /// # let mut context = std::task::Context::from_waker(std::task::Waker::noop());
 /// # assert!(std::pin::pin!(greet(&store)).poll(&mut context).is_ready());
