@@ -478,8 +478,16 @@ public:
     // A copy of the body.
     std::string content() const { return std::string(body()); }
 
-    // The same as content(). C++ has no JSON in its library, so pass it to the one that you use.
-    std::string text() const { return content(); }
+    // Like content(), but throws for a whole pack or inner batch. C++ has no JSON in its library,
+    // so pass the text to the one that you use.
+    std::string text() const {
+        constexpr int inner_batch = 0x80;
+        if ((view_.sys_flag & inner_batch) != 0 || property("CAIRN_PACK") == "1") {
+            throw Error(CAIRN_STATUS_INVALID_ARGUMENT,
+                        "this is a pack of messages, and no text; unpack() gives its messages");
+        }
+        return content();
+    }
 
     std::optional<std::string_view> property(std::string_view name) const {
         return detail::property(view_, name);
@@ -689,7 +697,9 @@ struct ScanOptions {
     bool reverse = false;
     bool durable = false;
     cairn_on_damage on_damage = CAIRN_ON_DAMAGE_FAIL;
-    bool unpack = false;
+    // With false, each pack or inner batch is one message. See `unpack` of cairn_scan_options for
+    // true.
+    std::optional<bool> unpack = {};
     // The earlier and the later limit of the store time, also in reverse: any time points of the
     // system's clock. Each includes its whole millisecond.
     std::optional<detail::StoreTime> from_time = {};
@@ -829,7 +839,8 @@ private:
         given.reverse = options.reverse;
         given.durable = options.durable;
         given.on_damage = options.on_damage;
-        given.unpack = options.unpack;
+        given.unpack = options.unpack == true;
+        given.whole_packs = options.unpack == false;
         given.from_time = options.from_time ? &options.from_time->time_ms : nullptr;
         given.until_time = options.until_time ? &options.until_time->time_ms : nullptr;
         given.key = detail::text(options.key);

@@ -259,7 +259,7 @@ pub(crate) struct Cat {
     /// Only messages with this key, or with this unique key of a RocketMQ client
     #[arg(long)]
     pub(crate) key: Option<String>,
-    /// Start at this physical offset, where a record must begin
+    /// Start at this physical offset, where a message must begin
     ///
     /// If none begins there, the command starts at the next one, and ends with exit status 1. With
     /// --reverse, it prints the messages before this offset.
@@ -314,7 +314,8 @@ pub(crate) struct Cat {
     /// before. After a kill, the messages of the last 200 ms can be printed again.
     #[arg(long, conflicts_with_all = ["reverse", "last", "after_offset", "from_queue_offset"])]
     pub(crate) name: Option<String>,
-    /// Print the messages of a pack or an inner batch one by one, and none compressed
+    /// With --json, also print the messages of a pack or an inner batch one by one, and none
+    /// compressed
     #[arg(long)]
     pub(crate) unpack: bool,
     #[command(flatten)]
@@ -354,8 +355,8 @@ impl LockTimeout {
 pub(crate) struct MessageShape {
     /// Print one JSON object per message; append --format jsonl reads it
     ///
-    /// cat prints a copy of the record, so a compressed body stays compressed unless you add
-    /// --unpack. The other commands decompress it.
+    /// cat prints a copy of the record, so a pack stays whole and a compressed body compressed,
+    /// unless you add --unpack. The other commands print messages as they were appended.
     #[arg(long)]
     pub(crate) json: bool,
     /// Print these fields, for example '{keys}: {body}'; the names are those of --json

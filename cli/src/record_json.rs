@@ -69,16 +69,23 @@ pub(crate) struct ListedBody<'a> {
     body: Option<Cow<'a, str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     body_error: Option<String>,
+    /// A pack has this in place of a body.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    packed_messages: Option<usize>,
 }
 
 impl<'a> ListedBody<'a> {
     /// Also reports the error, because a table has no column for it.
     pub(crate) fn of(record: &RecordView<'a>) -> Self {
+        let empty = Self { body: None, body_error: None, packed_messages: record.packed_count() };
+        if empty.packed_messages.is_some() {
+            return empty;
+        }
         match record.text().map_err(|error| error.to_string()) {
-            Ok(text) => Self { body: Some(text), body_error: None },
+            Ok(text) => Self { body: Some(text), ..empty },
             Err(error) => {
                 report(&error);
-                Self { body: None, body_error: Some(error) }
+                Self { body_error: Some(error), ..empty }
             }
         }
     }

@@ -48,9 +48,9 @@ pub struct cairn_cursor_message {
     pub topic: cairn_str,
     /// The body that was appended, also if it is stored compressed.
     pub body: cairn_bytes,
-    /// The physical offset of the record.
+    /// The physical offset of the message. Message number i of a pack has that of the pack plus i.
     pub physical_offset: i64,
-    /// The physical offset after the record.
+    /// The physical offset at which a scan continues after the message.
     pub end_offset: i64,
     /// The queue offset of the message. The cursor of a queue gives the one in that queue.
     pub queue_offset: i64,
@@ -186,8 +186,7 @@ impl cairn_cursor {
             (None, following) => following.offset(),
             #[cfg(not(cairnlog_lite))]
             (Some(next), Following::Queue(tail)) => tail.offset_of(next).to_i64(),
-            (Some(next), Following::Topic(scan)) if scan.is_reverse() => next.end_offset().to_i64(),
-            (Some(next), Following::Topic(_)) => next.physical_offset().to_i64(),
+            (Some(next), Following::Topic(scan)) => scan.offset_before(next).to_i64(),
         }
     }
 }

@@ -280,7 +280,7 @@ impl From<&MessageView> for cairn_message_view {
     }
 }
 
-/// Reads the message whose record begins at a physical offset.
+/// Reads the message that has a physical offset, also one in a pack.
 ///
 /// Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`, `CAIRN_STATUS_NOT_A_RECORD` or
 /// `CAIRN_STATUS_CORRUPTION` if there is none.
@@ -531,7 +531,7 @@ pub unsafe extern "C" fn cairn_message_view_content(
     })
 }
 
-/// Gives the messages in a pack or an inner batch, as a scan with `unpack` returns them. Any other
+/// Gives the messages in a pack or an inner batch, as a scan returns them. Any other
 /// message gives itself, without its compression. The batch has no next offset.
 ///
 /// Gives `CAIRN_STATUS_CORRUPTION` if the message cannot be taken apart.

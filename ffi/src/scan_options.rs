@@ -47,12 +47,11 @@ pub struct cairn_scan_options {
     /// If this is not 0, the scan ends where the log is synced, in each flush mode. It asks the
     /// writer for no sync. If no writer lives, it syncs the files itself.
     pub durable: u32,
-    /// If this is not 0, the scan returns the messages of a pack or an inner batch one by one, and
-    /// each body without its compression. The filter and the key then test each message.
-    ///
-    /// Until the last message of a pack, `end_offset` and the cursor's offset stay before the pack.
-    /// So a scan that begins there repeats a half-read pack. A pack that cannot be taken apart is
-    /// damage.
+    /// A scan returns the messages of a pack or an inner batch one by one in any case, unless
+    /// `whole_packs` is set. If this is not 0, each record also comes without its compression, and
+    /// so does each message of a pack that has fewer bytes than messages. Version 0.6 can have
+    /// stored such a pack. Its messages share one physical offset, so a scan that continues there
+    /// repeats them.
     pub unpack: u32,
     /// Must be 0.
     pub reserved: u32,
@@ -74,6 +73,11 @@ pub struct cairn_scan_options {
     /// durable messages, and cannot be a reverse one. It holds the name until it is freed or its
     /// store is closed. Meanwhile, others get `CAIRN_STATUS_STORE_LOCKED`.
     pub name: cairn_str,
+    /// If this is not 0, the scan returns each pack or inner batch as one message, and cannot begin
+    /// inside one. `unpack` must then be 0.
+    pub whole_packs: u32,
+    /// Must be 0.
+    pub reserved_2: u32,
 }
 
 // SAFETY: the struct has only numbers and raw pointers, without padding.
@@ -119,8 +123,15 @@ pub(crate) unsafe fn open_scan(
     if given.reserved != 0 {
         return Err(invalid("options.reserved is not zero").expected(0, given.reserved));
     }
+    if given.reserved_2 != 0 {
+        return Err(invalid("options.reserved_2 is not zero").expected(0, given.reserved_2));
+    }
     let mut options = ScanOptions::new().reverse(given.reverse != 0).durable(given.durable != 0);
-    options.unpack = given.unpack != 0;
+    match (given.unpack != 0, given.whole_packs != 0) {
+        (true, true) => return Err(invalid("options.unpack and options.whole_packs are both set")),
+        (false, false) => {}
+        (unpack, _) => options = options.unpack(unpack),
+    }
     options.topic = Some(topic).filter(|topic| !topic.is_empty());
     options.key = Some(key).filter(|key| !key.is_empty());
     options.name = Some(name).filter(|name| !name.is_empty());

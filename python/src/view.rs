@@ -148,17 +148,21 @@ impl MessageView {
         Ok(PyBytes::new(py, &self.0.record().content().or_raise(py)?))
     }
 
-    /// The content as text. Raises UnicodeDecodeError if it is not UTF-8.
+    /// The content as text. Raises UnicodeDecodeError if it is not UTF-8, and
+    /// InvalidArgumentError for a whole pack or inner batch.
     fn text<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        self.0.record().check_is_text().or_raise(py)?;
         self.content(py)?.call_method0("decode")
     }
 
-    /// The value of a content that is JSON. Raises ValueError if it is not.
+    /// The value of a content that is JSON. Raises ValueError if it is not, and
+    /// InvalidArgumentError for a whole pack or inner batch.
     fn json<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        self.0.record().check_is_text().or_raise(py)?;
         py.import("json")?.call_method1("loads", (self.content(py)?,))
     }
 
-    /// Returns the messages in a pack or an inner batch, as `scan(unpack=True)` does. Any other
+    /// Returns the messages in a pack or an inner batch, as `scan` does. Any other
     /// message gives a list with itself, without its compression.
     ///
     /// Raises CorruptionError if the message cannot be taken apart.
@@ -214,13 +218,14 @@ impl MessageView {
         self.0.record().property(name).map(std::borrow::Cow::into_owned)
     }
 
-    /// The physical offset of the record: its byte position in the log.
+    /// The physical offset of the record: its byte position in the log. Message number i of a pack
+    /// has that of the pack plus i.
     #[getter]
     fn physical_offset(&self) -> u64 {
         self.0.record().physical_offset().get()
     }
 
-    /// The physical offset after the last byte of the record.
+    /// The physical offset at which a scan continues after this message.
     #[getter]
     fn end_offset(&self) -> u64 {
         self.0.record().end_offset().get()

@@ -4,6 +4,7 @@ import asyncio
 import pickle
 from collections import UserDict
 from contextlib import closing
+from itertools import islice
 from types import MappingProxyType
 
 import pytest
@@ -52,19 +53,54 @@ def test_a_pack_takes_bodies_messages_and_encoded_items(any_store):
     store.append_packed("orders", cairnlog.encode_batch([tagged]), compression=None)
     store.append_packed("orders", iter(BODIES), compression="lz4")
     store.flush()
-    assert [stored_sys_flag(it) for it in store.scan(topic="orders")][1:] == [0, 0x101]
-    messages = list(store.scan(topic="orders", unpack=True))
+    assert [stored_sys_flag(it) for it in store.scan(topic="orders", unpack=False)][1:] == [0, 0x101]
+    messages = list(store.scan(topic="orders"))
     assert bodies(messages) == [b"a", b"b", b'{"c":1}', b"1 fig", b"1 fig", *BODIES]
-    assert [it.end_offset for it in messages[:4]] == [placed.physical_offset] * 3 + [
-        placed.end_offset
-    ]
+    assert [it.end_offset for it in messages[:4]] == [1, 2, 3, placed.end_offset]
     assert pickle.loads(pickle.dumps(messages[:4])) == messages[:4]
-    assert (
-        pickle.loads(pickle.dumps(store.read_at(placed.physical_offset))).unpack() == messages[:4]
-    )
-    assert bodies(store.scan(filter="paid", unpack=True)) == [b"1 fig"] * 2
-    scan = store.scan(topic="orders", unpack=True)
+    assert pickle.loads(pickle.dumps(next(store.scan(unpack=False)))).unpack() == messages[:4]
+    assert bodies(store.scan(filter="paid")) == [b"1 fig"] * 2
+    scan = store.scan(topic="orders")
     assert [it for contents in iter(scan.next_contents, []) for it in contents] == bodies(messages)
+
+
+@pytest.mark.parametrize("reverse", [False, True])
+def test_pages_advance_through_packs(any_store, reverse):
+    any_store.append_packed("orders", BODIES[:60])
+    any_store.append_packed("orders", BODIES[60:])
+    position, shown = None, []
+    for _ in range(15):
+        scan = any_store.scan(position, topic="orders", reverse=reverse)
+        shown += islice(scan, 7)
+        position = scan.offset
+    assert bodies(shown) == (BODIES[::-1] if reverse else BODIES)
+    assert [any_store.read_at(it.physical_offset) for it in shown] == shown
+
+
+def test_equal_messages_of_a_pack_have_their_own_ids(store):
+    store.append_packed("doors", ["the door has opened"] * 5000)
+    messages = list(store.tail_log(0, topic="doors", timeout=0))
+    assert len({it.offset_message_id for it in messages}) == 5000
+    assert store.find_by_message_id("doors", messages[4321].offset_message_id) == messages[4321]
+
+
+def test_a_key_finds_its_messages_in_a_pack(store, directory):
+    events = [Message("trail", f"event {it}", keys=[f"account-{it % 5}"]) for it in range(50)]
+    store.append_packed("trail", events)
+    store.flush()
+    with cairnlog.Store.open_reader(directory) as reader:
+        for found in (reader.query_key("trail", "account-3"), store.scan(key="account-3")):
+            assert [it.text() for it in found] == [f"event {it}" for it in range(3, 50, 5)]
+
+
+def test_a_whole_pack_is_no_text(store):
+    store.append_packed("orders", BODIES, queue_id=0)
+    with store.consumer("billing", "orders", timeout=LONG) as worker:
+        for pack in (next(worker).message, store.read("orders", 0, 0)[0]):
+            for read in (pack.text, pack.json):
+                with pytest.raises(cairnlog.InvalidArgumentError, match=r"unpack\(\)"):
+                    read()
+            assert bodies(pack.unpack()) == BODIES
 
 
 def test_what_is_refused_stores_nothing(any_store):
@@ -91,11 +127,13 @@ def test_what_is_refused_stores_nothing(any_store):
 
 
 def test_a_copy_stays_a_pack_and_another_body_cannot_become_one(store):
-    pack = store.read_at(store.append_packed("orders", BODIES).physical_offset)
+    store.append_packed("orders", BODIES)
+    [pack] = store.scan(unpack=False)
     store.append("copies", pack.content(), properties=pack.properties, compression="lz4")
     store.append("copies", pack.body, properties=pack.properties, sys_flag=pack.sys_flag)
     store.append("copies", "an answer", properties=pack.properties)
-    assert bodies(store.scan(topic="copies", unpack=True)) == [*BODIES, *BODIES, b"an answer"]
+    *packed, answer = store.scan(topic="copies")
+    assert (bodies(packed), answer.text(), answer.properties) == (BODIES * 2, "an answer", {})
 
 
 def test_a_pack_is_one_job_through_a_delay_a_retry_and_a_dead_letter(open_store):
@@ -139,7 +177,7 @@ def test_a_task_packs_and_unpacks(directory):
         async with await AsyncStore.open(directory, segment_size_bytes="1M") as store:
             await store.append_packed("orders", BODIES)
             await store.send("orders", TEXT, compression="zstd")
-            found = [message async for message in store.scan(unpack=True)]
+            found = [message async for message in store.scan()]
             assert bodies(found) == [*BODIES, TEXT.encode()]
 
     asyncio.run(main())

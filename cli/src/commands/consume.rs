@@ -6,12 +6,13 @@
 //! redelivered.
 //!
 //! A pipe gets the next message only when the last one is read. Its reader takes all that is there,
-//! also if it wants only one line.
+//! also if it wants only one line. The messages of a pack are printed and consumed together.
 
+use std::borrow::Cow;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cairnlog::{Consumer, ConsumerOptions, Delivery, Status, Store, StoreOptions};
+use cairnlog::{Consumer, ConsumerOptions, Delivery, MessageView, Status, Store, StoreOptions};
 
 use super::first_message::wait_for_queues;
 use crate::arguments::Consume;
@@ -116,6 +117,12 @@ fn print_all(command: &Consume, consumer: &Consumer, printed: &mut Printed) -> O
     }
 }
 
+/// What a delivery prints.
+enum Printable<'a> {
+    Body(Cow<'a, [u8]>),
+    Pack(Vec<MessageView>),
+}
+
 /// The messages that were printed.
 struct Printed {
     output: Output,
@@ -139,8 +146,18 @@ impl Printed {
         let mut printed = Vec::with_capacity(batch.len());
         for delivery in batch {
             let record = delivery.message().record();
-            match command.shape.body_of(&record) {
-                Ok(body) => self.output.message(&command.shape, &record, &body)?,
+            let packed = record.is_pack().then(|| delivery.message().unpack()).transpose();
+            let found = packed.and_then(|packed| match packed {
+                Some(messages) => Ok(Printable::Pack(messages)),
+                None => command.shape.body_of(&record).map(Printable::Body),
+            });
+            match found {
+                Ok(Printable::Body(body)) => self.output.message(&command.shape, &record, &body)?,
+                Ok(Printable::Pack(messages)) => {
+                    for message in &messages {
+                        self.output.message(&command.shape, &message.record(), message.body())?;
+                    }
+                }
                 Err(error) if error.status() == Status::Corruption => {
                     self.give_up(&delivery, &error.to_string())?;
                     continue;

@@ -150,7 +150,7 @@ fn has_job_to_cancel(command: &Cancel, log: LogSearch<'_>) -> Result<bool, Failu
         return Ok(true);
     }
     let with_key = Wanted { topic: Some(topic), key: Some(key), ..Wanted::default() };
-    Ok(*ready && log.snapshot()?.has(&with_key)?)
+    Ok(*ready && log.snapshot()?.first(&with_key, &mut |it| it.has_own_key(key))?.is_some())
 }
 
 /// When the message at a queue offset is due. The library does not say this, but the unit of the

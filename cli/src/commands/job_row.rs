@@ -62,7 +62,12 @@ pub(super) fn job(job: &JobInfo) -> Value {
 
 pub(super) fn job_with_body(info: &JobInfo) -> Value {
     let mut row = job(info);
-    match info.message.content() {
+    let record = info.message.record();
+    match record.content() {
+        Ok(items) if record.is_pack() => {
+            row["body_base64"] = json!(STANDARD.encode(items));
+            row["packed_messages"] = json!(record.packed_count());
+        }
         Ok(body) => add_bytes(&mut row, "body", &body),
         Err(error) => row["body_error"] = json!(error.to_string()),
     }

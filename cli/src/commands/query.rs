@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use crate::arguments::Query;
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
-use crate::snapshot::{Found, Search, Snapshot, Wanted};
+use crate::snapshot::{Found, Packs, Search, Snapshot, Wanted};
 use crate::{names, open};
 
 /// The messages, with the newest one first, and the damage that the search has met.
@@ -72,7 +72,7 @@ fn tell_none(command: &Query, options: &StoreOptions) -> Outcome {
 
 /// Finds one more than the user wants, to show whether there are more.
 fn by_key(log: &Snapshot, command: &Query) -> Result<Matches, Failure> {
-    let all = Wanted { reverse: true, ..Wanted::default() };
+    let all = newest_first(None);
     let now_ms = Timestamp::now().as_millisecond();
     // After the clock was set back, store times are in the future, and later than the real ones.
     let has_future_times = command.end.is_some()
@@ -112,11 +112,15 @@ pub(crate) fn by_id(log: &Snapshot, topic: Option<&str>, id: &str) -> Result<Mat
         Err(error) if open::is_damage(error.status()) => Some(error.to_string()),
         Err(error) => return Err(error.into()),
     };
-    let mut found = newest(log, &Wanted { topic, reverse: true, ..Wanted::default() }, 1, &has_id)?;
+    let mut found = newest(log, &newest_first(topic), 1, &has_id)?;
     if found.damage.is_empty() && log.damage_at_end().is_empty() {
         found.damage.extend(damage);
     }
     Ok(found)
+}
+
+fn newest_first(topic: Option<&str>) -> Wanted<'_> {
+    Wanted { topic, reverse: true, packs: Packs::AsMessages, ..Wanted::default() }
 }
 
 /// At most `max` of the wanted messages that also pass a test. The search must be a reverse one.

@@ -19,7 +19,7 @@ use cairnlog::{
 };
 
 pub(crate) use self::search::{Found, Search};
-pub(crate) use self::wanted::Wanted;
+pub(crate) use self::wanted::{Packs, Wanted};
 use crate::failure::Failure;
 use crate::open;
 
@@ -107,16 +107,32 @@ impl Snapshot {
         self.parts.iter().map(|part| part.files.start..part.end)
     }
 
-    /// The intact message whose record begins at a physical offset, and is in no body.
-    pub(crate) fn message_at(&self, offset: u64) -> Option<MessageView> {
+    /// The intact record that begins at a physical offset, and is in no body.
+    pub(crate) fn record_at(&self, offset: u64) -> Option<MessageView> {
         let part = self.part_with(offset)?;
-        part.reader.read_at(part.log.first_record_in(offset..offset + 1)?).ok()
+        part.reader.read_record_at(part.log.first_record_in(offset..offset + 1)?).ok()
     }
 
-    /// The end of the intact record that begins at a physical offset.
-    pub(crate) fn end_of_record(&self, offset: u64) -> Option<u64> {
-        let message = self.part_with(offset)?.reader.read_at(PhysicalOffset::new(offset)).ok()?;
-        Some(message.end_offset().get())
+    /// The intact message of a pack that has a physical offset, with its pack.
+    pub(crate) fn packed_at(&self, offset: u64) -> Option<(MessageView, MessageView)> {
+        let reader = &self.part_with(offset)?.reader;
+        let message = reader.read_at(PhysicalOffset::new(offset)).ok()?;
+        reader.pack_of(&message).ok()?.map(|pack| (message, pack))
+    }
+
+    /// Where a search continues after the intact message at a physical offset.
+    pub(crate) fn end_of_message(&self, offset: u64, packs: Packs) -> Option<u64> {
+        let reader = &self.part_with(offset)?.reader;
+        let at = PhysicalOffset::new(offset);
+        let found =
+            if packs == Packs::Whole { reader.read_record_at(at) } else { reader.read_at(at) };
+        Some(found.ok()?.end_offset().get())
+    }
+
+    /// Like [`Self::border_from`], but a search that unpacks can also begin inside a pack.
+    pub(crate) fn start_from(&self, offset: u64, packs: Packs) -> Result<u64, Failure> {
+        let is_message = packs != Packs::Whole && self.packed_at(offset).is_some();
+        if is_message { Ok(offset) } else { self.border_from(offset) }
     }
 
     /// Where a search can begin for a physical offset that a user has typed. If it is inside a

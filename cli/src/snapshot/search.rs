@@ -125,7 +125,8 @@ impl<'a> Search<'a> {
     /// Continues at the next message of the wanted queue, if its files show where that is.
     fn jump(&mut self, part: &'a Part, range: Range<u64>) -> Outcome {
         self.has_jumped_far = false;
-        let Some(at) = self.offset() else { return Ok(()) };
+        let scan = self.scan.as_ref().filter(|scan| !scan.is_in_pack());
+        let Some(at) = scan.map(|scan| scan.offset().get()) else { return Ok(()) };
         let rest = match QueueFiles::gap_around(part, self.wanted, at) {
             Some(gap) if self.wanted.reverse && gap.start < at => {
                 range.start..gap.start.max(range.start)

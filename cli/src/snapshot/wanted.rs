@@ -15,7 +15,7 @@ pub(crate) struct Wanted<'a> {
     /// Both store times are included.
     pub(crate) from_time: Option<i64>,
     pub(crate) until_time: Option<i64>,
-    /// Neither physical offset may be inside a record.
+    /// Each physical offset is that of a message or a border.
     pub(crate) from_offset: Option<u64>,
     pub(crate) until_offset: Option<u64>,
     /// The second queue offset is not included. They need a topic and a queue.
@@ -25,7 +25,18 @@ pub(crate) struct Wanted<'a> {
     pub(crate) only_messages: bool,
     pub(crate) reverse: bool,
     pub(crate) durable: bool,
-    pub(crate) unpack: bool,
+    pub(crate) packs: Packs,
+}
+
+/// What a search does with packs and inner batches.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Packs {
+    #[default]
+    Whole,
+    /// What a program's scan does by default.
+    AsMessages,
+    /// What it does if the program names `unpack`.
+    Unpacked,
 }
 
 impl<'a> Wanted<'a> {
@@ -49,6 +60,10 @@ impl<'a> Wanted<'a> {
         self.key.filter(|key| Store::check_key(key).is_ok())
     }
 
+    fn wants_all_records(&self) -> bool {
+        self.topic.is_none() && !self.only_messages
+    }
+
     /// Whether the times leave no message. A reverse scan would refuse them.
     pub(super) fn has_crossed_times(&self) -> bool {
         self.from_time.zip(self.until_time).is_some_and(|(from, until)| from > until)
@@ -57,25 +72,28 @@ impl<'a> Wanted<'a> {
     /// The options of the scan, without its offsets. Its messages must also pass [`Self::test`].
     pub(crate) fn scan_options(&self) -> ScanOptions<'a> {
         let options = ScanOptions::new().on_damage(OnDamage::Skip);
-        let mut options = options.reverse(self.reverse).durable(self.durable).unpack(self.unpack);
-        options.all_records = self.topic.is_none() && !self.only_messages;
+        let mut options = options.reverse(self.reverse).durable(self.durable);
+        if self.packs != Packs::AsMessages {
+            options = options.unpack(self.packs == Packs::Unpacked);
+        }
+        options.all_records = self.wants_all_records();
+        options.filter = self.filter.clone().filter(|_| !self.wants_all_records());
         options.key = self.scanned_key();
         options.from_time = self.from_time;
         options.until_time = self.until_time;
         if let Some(topic) = self.scanned_topic() {
             options.topic = Some(topic);
             options.queue_id = self.queue_id;
-            options.filter.clone_from(&self.filter);
         }
         options
     }
 
-    /// Tests what the scan does not. Without a topic, this includes the filter. Otherwise the scan
+    /// Tests what the scan does not. For all records, this includes the filter. Otherwise the scan
     /// would leave out the records that no queue lists.
     pub(crate) fn test(&self) -> impl Fn(&RecordView<'_>) -> bool + use<'a> {
         let is_scanned = self.scanned_topic().is_some();
         let topic = self.topic.filter(|_| !is_scanned);
-        let filter = self.filter.clone().filter(|_| !is_scanned);
+        let filter = self.filter.clone().filter(|_| self.wants_all_records());
         let unique_key = self.key.filter(|_| self.scanned_key().is_none());
         let has_queue_offsets = self.from_queue_offset.or(self.until_queue_offset).is_some();
         let queue = self.queue().filter(|_| !is_scanned || has_queue_offsets);

@@ -1,4 +1,4 @@
-//! `append --pack`, `append --compression` and `cat --unpack`.
+//! `append --pack` and `append --compression`, and the commands that read what they store.
 
 use std::io::Write;
 
@@ -35,6 +35,33 @@ fn lines_are_packed_and_come_back_also_from_a_copy() {
     append(&copy, &["--format", "jsonl"], &stored);
     assert_eq!(cat(&copy, &["--json"]).lines().count(), stored.lines().count());
     assert_eq!(cat(&copy, &["--unpack"]), lines);
+}
+
+#[test]
+fn each_command_prints_the_messages_of_a_pack() {
+    let (_directory, store) = new_store();
+    let writer = cairnlog::Store::open(&store, &cairnlog::StoreOptions::default()).unwrap();
+    let lines = orders(0..100);
+    let keys = [["even"], ["odd"]];
+    let item = |(line, keys): (_, &[_; 1])| cairnlog::Message::new("T", str::as_bytes(line)).keys(keys);
+    let items: Vec<_> = lines.lines().zip(keys.iter().cycle()).map(item).collect();
+    let items = &cairnlog::encode_batch(&items).unwrap();
+    let batch = cairnlog::EncodedBatch { shared: cairnlog::Message::new("T", b""), items };
+    writer.append_packed(&batch, cairnlog::Compression::Zstd).unwrap();
+    writer.close().unwrap();
+
+    assert_eq!(cat(&store, &[]), lines);
+    assert_eq!(cat(&store, &["--last", "2"]), orders(98..100));
+    assert_eq!(cat(&store, &["--from-offset", "7", "--max", "2"]), orders(7..9));
+    assert_eq!(cat(&store, &["--after-offset", "7", "--max", "2"]), orders(8..10));
+    assert_eq!(cat(&store, &["--after-offset", "7", "--max", "1", "--reverse"]), orders(6..7));
+    for page in [0..3, 3..6] {
+        assert_eq!(cat(&store, &["--name", "uplink", "--max", "3"]), orders(page));
+    }
+    let found = run(&["query", &store, "-t", "T", "--key", "even", "--max", "2"]);
+    assert_eq!(stdout_of(&found), orders(96..97) + &orders(98..99));
+    assert_eq!(stdout_of(&run(&["consume", &store, "-t", "T", "-g", "G"])), lines);
+    assert!(run(&["verify", &store]).status.success());
 }
 
 #[test]

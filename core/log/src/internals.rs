@@ -51,8 +51,8 @@ pub use crate::removal::{QueueEnd, read_queue_ends};
 
 // Reads records.
 pub use crate::commit_log::{
-    Entries, LogEntry, LogItem, Records, StoredLog, border_before, find_at, is_border, layout_at,
-    open_tail, read_at,
+    Entries, LogEntry, LogItem, Records, StoredLog, border_before, find_at, is_border,
+    later_packed_at, layout_at, open_tail, read_at,
 };
 
 // Lets a scan jump over what it does not want.

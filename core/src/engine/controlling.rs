@@ -211,13 +211,7 @@ impl Engine {
         let retries = groups.flat_map(|group| retry_topics(&group));
         if has_index {
             for searched_topic in retries.chain([topic.to_owned()]) {
-                found.extend(self.readable.query_key(
-                    &searched_topic,
-                    key,
-                    0,
-                    i64::MAX,
-                    usize::MAX,
-                )?);
+                found.extend(self.readable.records_with_key(&searched_topic, key, usize::MAX)?);
             }
         }
         let found = found.iter().map(|message| Identity::of(&message.record()));

@@ -129,7 +129,7 @@ impl Engine {
 
     /// False without a key index. A second control record does no harm.
     fn has_control_record(&self, key: &str, control: &ScheduledJobRecord) -> bool {
-        let found = self.readable.query_key(TIMER_TOPIC, key, 0, i64::MAX, 1).unwrap_or_default();
+        let found = self.readable.records_with_key(TIMER_TOPIC, key, 1).unwrap_or_default();
         found.iter().any(|it| ScheduledJobRecord::decode(&it.record()).as_ref() == Some(control))
     }
 

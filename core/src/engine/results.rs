@@ -11,7 +11,7 @@ use crate::backend::{ResultLookup, Results};
 use crate::delivery::group::backlog::outcome::{Evidence, Outcomes};
 use crate::files::codec::properties::PROPERTY_ERROR;
 use crate::job_types::jobs::JobOutcome;
-use crate::jobs::{Identity, Table, check_id, result_key};
+use crate::jobs::{Identity, Table, check_id, check_names_no_packed, result_key};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::watermark::Watermark;
 use crate::state::consumer_offsets::check_group;
@@ -47,6 +47,7 @@ impl Engine {
     pub(crate) fn result_of(&self, group: &str, id: &str) -> Result<ResultLookup> {
         self.writer.log.check_readable()?;
         check_group(group).and(check_id(id))?;
+        check_names_no_packed(self.writer.log.files(), id)?;
         // The job or its result can still be in a buffer.
         self.commit_appends();
         loop {

@@ -20,7 +20,7 @@ impl Scheduling for Engine {
         };
         self.dispatching()?.dispatcher.refresh();
         let waiting = delays.list(query)?;
-        let read = |offset| self.readable.read_at(PhysicalOffset::new(offset));
+        let read = |offset| self.readable.read_record_at(PhysicalOffset::new(offset));
         listed(waiting.count, &waiting.into_first(), read)
     }
 

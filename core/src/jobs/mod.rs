@@ -54,6 +54,7 @@ pub(crate) use revoked::Revocation;
 pub(crate) use states::{GroupStates, RecordState, check_id};
 use table::Summary;
 pub(crate) use table::{Job, Table, TableSnapshot};
+pub(crate) use tracking::check_names_no_packed;
 
 use crate::files::clock::ClockSteps;
 use crate::files::mapped::MappedFileQueue;

@@ -7,17 +7,19 @@
 use std::net::SocketAddr;
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::find_at;
+use cairnlog_log::internals::{find_at, later_packed_at};
 
 use super::record::{Identity, JobProperties, Rule};
 use super::table::{Table, kind};
 use crate::collections::OrderedSet;
 use crate::files::codec::{RecordView, fnv_1a};
+use crate::files::mapped::MappedFileQueue;
 use crate::indexes::sorted_set::Entry;
 use crate::job_types::row_id::RowId;
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
 use crate::types::names::{HALF_TOPIC, OP_TOPIC, SCHEDULE_TOPIC};
 use crate::types::offset::{PhysicalOffset, decode_offset_message_id};
+use crate::types::status::Status;
 
 fn holder_hash(topic: &str, rule: Rule, key: &[u8]) -> u64 {
     fnv_1a(&[topic.as_bytes(), b"+", rule.name().as_bytes(), b"+", key])
@@ -28,6 +30,18 @@ fn is_job(record: &RecordView<'_>) -> bool {
     record.is_queued()
         && ![HALF_TOPIC, OP_TOPIC].contains(&&*record.topic())
         && JobProperties::of(record).cancels.is_none()
+}
+
+/// Fails for the id of a message that is in a pack, and is not its first one.
+pub(crate) fn check_names_no_packed(log: &MappedFileQueue, id: &str) -> Result<()> {
+    let Some((host, offset)) = decode_offset_message_id(id) else { return Ok(()) };
+    let packed = later_packed_at(log, offset).ok().flatten();
+    if packed.is_none_or(|message| message.store_host() != host) {
+        return Ok(());
+    }
+    let what = "this id names a message inside a pack, and only the whole pack is a job";
+    Err(Error::new(Status::InvalidArgument, what)
+        .advise("use the id of the append, which is that of the pack's first message"))
 }
 
 impl Table {
@@ -116,7 +130,7 @@ impl Table {
     /// to.
     pub(crate) fn decode_id(&self, id: &str) -> Result<Option<(SocketAddr, PhysicalOffset)>> {
         let Some(row) = RowId::parse(id.as_bytes()) else {
-            return Ok(decode_offset_message_id(id));
+            return check_names_no_packed(&self.log, id).map(|()| decode_offset_message_id(id));
         };
         let job = self.relayed(row)?.map(|row| row.job).filter(|job| *job < u64::MAX);
         let Some(job) = job else { return Ok(None) };

@@ -58,8 +58,9 @@ impl ReadableStore {
             let unread = Unread { topic: name.as_deref(), queue_id: None, filter: &wanted };
             pass(loss_in(reading.as_ref(), unread, &removed)?, &removed, is_strict)
         };
-        let tail =
-            open_tail(log, from, readable.crc, Box::new(may_pass))?.following(self.end_for_tails());
+        let tail = open_tail(log, from, readable.crc, Box::new(may_pass))?
+            .unpacking_packs()
+            .following(self.end_for_tails());
         let topic = topic.map(str::to_owned);
         self.select(tail, Selection { topic, filter, ..Selection::default() })
     }

@@ -174,19 +174,31 @@ impl ReadableStore {
         self.local.as_ref().map_or(PhysicalOffset::new(0), ReadableLog::max_offset)
     }
 
-    /// Reads the message whose record begins at a physical offset. Always verifies its CRC.
+    /// Reads the message that has a physical offset, also one in a pack. Always verifies its CRC.
     ///
     /// # Errors
     ///
     /// - [`Status::OffsetOutOfRange`]: the physical offset is outside the readable log.
-    /// - [`Status::NotARecord`]: no record begins there.
+    /// - [`Status::NotARecord`]: no message begins there.
     /// - [`Status::Corruption`]: the record is damaged.
     pub fn read_at(&self, offset: PhysicalOffset) -> Result<MessageView> {
         self.log_for("read_at")?.read_at(offset)
     }
 
+    /// Like [`Self::read_at`], for a record as it is stored.
+    #[doc(hidden)]
+    pub fn read_record_at(&self, offset: PhysicalOffset) -> Result<MessageView> {
+        self.log_for("read_at")?.read_record_at(offset)
+    }
+
+    /// The pack or inner batch from which a message was unpacked. `None` for any other message.
+    #[doc(hidden)]
+    pub fn pack_of(&self, message: &MessageView) -> Result<Option<MessageView>> {
+        self.log_for("read_at")?.pack_of(message)
+    }
+
     /// Reads all records in log order, from the one at a physical offset on. Unlike a scan, this
-    /// includes those that the store writes for itself.
+    /// includes those that the store writes for itself, and leaves packs whole.
     ///
     /// Returns at most `max_messages`, and at most `max_bytes` of records, but always the first
     /// message. At the end of the log the batch is empty. If a record after the first is damaged,
@@ -490,7 +502,7 @@ impl ReadableStore {
     ///
     /// `key` is one of the message's keys, or the unique key that a RocketMQ client gave it. The
     /// messages were stored from `begin_ms` to `end_ms`, both included, in milliseconds since the
-    /// Unix epoch.
+    /// Unix epoch. A key of a pack that none of its messages has finds all of them.
     ///
     /// If retention has deleted the message of a job, its newest copy, retry or dead letter stands
     /// for it.
@@ -522,10 +534,22 @@ impl ReadableStore {
         let reading = self.reading_now()?;
         reading.clock.check_not_seconds(begin_ms, "the earliest time")?;
         reading.clock.check_not_seconds(end_ms, "the latest time")?;
-        self.search_jobs(topic, key, KeyKind::Any, begin_ms, end_ms, max_messages)
+        let records = self.search_jobs(topic, key, KeyKind::Any, begin_ms, end_ms, max_messages)?;
+        KeyKind::Any.messages_in(records, key, max_messages)
     }
 
-    /// The newest messages with a key in a topic, in the order of the log. A reader can also search
+    /// The newest stored records of a topic that have a key as their own, in log order.
+    pub(crate) fn records_with_key(
+        &self,
+        topic: &str,
+        key: &str,
+        max_records: usize,
+    ) -> Result<Vec<MessageView>> {
+        self.reading_now()?;
+        self.search_jobs(topic, key, KeyKind::OfRecord, 0, i64::MAX, max_records)
+    }
+
+    /// The newest stored records with a key in a topic, in the order of the log. A reader can also search
     /// all topics. Call `reading_now` first.
     fn search(
         &self,
@@ -540,7 +564,7 @@ impl ReadableStore {
         let now_ms = reading.clock.wall_ms();
         // The table comes first. A job that leaves it meanwhile is then in the index.
         let mut found = match (topic, kind) {
-            (None | Some(TIMER_TOPIC), KeyKind::Any | KeyKind::OwnId) => {
+            (None | Some(TIMER_TOPIC), KeyKind::Any | KeyKind::OfRecord | KeyKind::OwnId) => {
                 self.scheduled_with(key)?
             }
             _ => Vec::new(),
@@ -575,9 +599,9 @@ impl ReadableStore {
         if let Some(later) = self.later_record(id)? {
             let job = Identity::of(&later.record());
             let is_of_topic = job.topic == topic && !self.is_deleted(&job);
-            return Ok(is_of_topic.then_some(later));
+            return is_of_topic.then(|| later.first_message()).transpose();
         }
-        KeyKind::find_id(|kind| self.search_jobs(topic, id, kind, 0, i64::MAX, 1))
+        KeyKind::find_id(id, |kind| self.search_jobs(topic, id, kind, 0, i64::MAX, 1))
     }
 
     /// Fails if the store or reader was closed, or belongs to the parent process.

@@ -170,9 +170,9 @@ impl StoreReader {
             return Ok(Some(message));
         }
         if let Some(later) = self.later_record(id)? {
-            return Ok(Some(later));
+            return later.first_message().map(Some);
         }
-        KeyKind::find_id(|kind| self.search(None, id, kind, 0, i64::MAX, 1))
+        KeyKind::find_id(id, |kind| self.search(None, id, kind, 0, i64::MAX, 1))
     }
 
     /// The metrics of the process that has the store open; see [`Store::metrics`]. `None` if there

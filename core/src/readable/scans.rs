@@ -136,13 +136,13 @@ impl StandInSearch<'_> {
         Ok(jobs.into_values().collect())
     }
 
-    /// Scans without stand-ins. It reads backwards, because retention cannot overtake that.
+    /// Scans stored records, without stand-ins. It reads backwards, because retention cannot overtake that.
     fn for_each(
         &mut self,
         wanted: ScanOptions<'_>,
         take: &mut dyn FnMut(MessageView),
     ) -> Result<()> {
-        let options = ScanOptions::new().reverse(true).durable(self.is_durable);
+        let options = ScanOptions::new().reverse(true).durable(self.is_durable).unpack(false);
         let scan =
             self.store.log_for("scan")?.scan_unselected(&options.on_damage(OnDamage::Skip))?;
         let mut scan = self.store.select(scan.keeping_damage(), Selection::of(&wanted))?;

@@ -226,10 +226,9 @@ impl Store {
 
     /// Appends the messages of a batch as one compressed message: a *pack*. Any topic takes it.
     ///
-    /// The pack has the fields of `batch.shared`, also a delay or a unique key. Queues, the index,
-    /// consumers and RocketMQ see one message with these fields. A scan with
-    /// [`unpack`](crate::ScanOptions::unpack) returns the messages in it, and so does
-    /// [`MessageView::unpack`](crate::MessageView::unpack).
+    /// The pack has the fields of `batch.shared`, also a delay or a unique key. Scans and look-ups
+    /// return the messages in it one by one. Queues, consumers and RocketMQ see one message with
+    /// these fields, which [`MessageView::unpack`](crate::MessageView::unpack) takes apart.
     ///
     /// # Errors
     ///

@@ -344,6 +344,7 @@ const NATIVES: &[Entry] = &[
         store_scan_unpacked(
             store: StoreHandle, request: jbyte[], from: jlong, window_bytes: jint) -> jbyte[]
     },
+    native! { check_is_text(record: jbyte[]) },
     native! { unpack_record(record: jbyte[]) -> jbyte[] },
     native! { tail_open(store: StoreHandle, request: jbyte[]) -> jlong },
     native! { tail_next(tail: TailHandle, window_bytes: jint) -> jbyte[] },

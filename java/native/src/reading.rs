@@ -270,7 +270,7 @@ pub(crate) fn store_pin<'local>(
     offset: jlong,
     file: jlong,
 ) -> Outcome<jlong> {
-    let message = store.get()?.read_at(physical_offset(offset)?).ok();
+    let message = store.get()?.read_record_at(physical_offset(offset)?).ok();
     Ok(message.filter(|it| it.place().file == file.cast_unsigned()).map_or(0, Handle::give))
 }
 

@@ -39,7 +39,9 @@ fn read_options(bytes: &[u8]) -> Result<ScanOptions<'_>> {
     options.reverse = reader.i32()? != 0;
     options.durable = reader.i32()? != 0;
     options.on_damage = if reader.i32()? != 0 { OnDamage::Skip } else { OnDamage::Fail };
-    options.unpack = reader.i32()? != 0;
+    if let unpack @ 0.. = reader.i32()? {
+        options = options.unpack(unpack != 0);
+    }
     if reader.i32()? != 0 {
         options.filter = Some(read_filter(&mut reader)?);
     }
@@ -199,8 +201,8 @@ pub(crate) fn store_scan_batch<'local>(
     Given::followed(messages, progress.next_offset).give(env)
 }
 
-/// Returns the next records of a scan that unpacks. It takes a pack whole, because a new scan
-/// cannot begin inside one.
+/// Returns the next records of a scan that names `unpack`. It takes all messages that share a
+/// physical offset, because a new scan cannot begin between them.
 ///
 /// After the records come the two borders of each range that it has skipped before them, the offset
 /// at which to continue, the [`Stop`], and the size of the records.
@@ -231,15 +233,27 @@ pub(crate) fn store_scan_unpacked<'local>(
     Ok(env.byte_array_from_slice(writer.as_slice())?)
 }
 
+/// Fails if a record is a whole pack or inner batch.
+pub(crate) fn check_is_text<'local>(
+    env: &mut Env<'local>,
+    _class: JClass<'local>,
+    record: JByteArray<'local>,
+) -> Outcome<()> {
+    Ok(copy_of(env, &record)?.record().check_is_text()?)
+}
+
+fn copy_of(env: &Env<'_>, record: &JByteArray<'_>) -> Outcome<CopiedRecord> {
+    let copy = CopiedRecord::new(&env.convert_byte_array(record)?);
+    Ok(copy.ok_or_else(|| Error::new(Status::NotARecord, "the bytes are no record"))?)
+}
+
 /// Returns the records of the messages in a record, or null if there is nothing to unpack.
 pub(crate) fn unpack_record<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
     record: JByteArray<'local>,
 ) -> Outcome<JByteArray<'local>> {
-    let copy = CopiedRecord::new(&env.convert_byte_array(&record)?);
-    let copy = copy.ok_or_else(|| Error::new(Status::NotARecord, "the bytes are no record"))?;
-    let Some(messages) = MessageView::unpack_record(&copy.record())? else {
+    let Some(messages) = MessageView::unpack_record(&copy_of(env, &record)?.record())? else {
         return Ok(JByteArray::null());
     };
     let mut writer = Writer::with_capacity(UNPACKED_BYTES);

@@ -22,8 +22,8 @@ use crate::wait::Wait;
 
 #[pymethods(crate = "crate::argument")]
 impl ReadableStore {
-    /// Returns the message whose record begins at this physical offset. Raises OffsetError if there
-    /// is none.
+    /// Returns the message that has this physical offset, also one in a pack. Raises OffsetError if
+    /// there is none.
     fn read_at(&self, py: Python<'_>, offset: u64) -> PyResult<MessageView> {
         let offset = PhysicalOffset::new(offset);
         Ok(blocking::run(py, || self.opened.read_at(offset)).or_raise(py)?.into())
@@ -74,9 +74,10 @@ impl ReadableStore {
     ///   on_damage: "fail" raises CorruptionError at a damaged record, and stays there. "skip"
     ///     continues with the next intact one, lists the range in `skipped`, and logs a warning;
     ///     default "fail"
-    ///   unpack: whether to return the messages of a pack or an inner batch one by one, and each
-    ///     body without its compression. The filter and the key then test each message. Until the
-    ///     last message of a pack, `offset` and `end_offset` stay before the pack; default False
+    ///   unpack: False returns each pack or inner batch as one message. True also returns each
+    ///     record without its compression, and each message of a pack that has fewer bytes than
+    ///     messages. Version 0.6 can have stored such a pack. Its messages share one physical
+    ///     offset; default None: the messages of packs and inner batches come one by one
     ///   name: the name under which the store keeps the position that `Scan.commit` saves: 1 to 127
     ///     letters, digits, %, -, _ and |. The scan begins there, and with a new name at the oldest
     ///     message. A `from_offset` replaces the position at once. The scan returns only durable
@@ -88,7 +89,7 @@ impl ReadableStore {
     /// the store's own records only if you name their topic. `read_log` gives all records.
     #[pyo3(signature = (from_offset=None, *, topic=None, filter=None, key=None, from_time=None,
                         until_time=None, until=None, reverse=false, durable=false,
-                        on_damage="fail", unpack=false, name=None))]
+                        on_damage="fail", unpack=None, name=None))]
     #[expect(clippy::too_many_arguments, reason = "most are keyword arguments in Python")]
     fn scan(
         slf: &Bound<'_, Self>,
@@ -102,7 +103,7 @@ impl ReadableStore {
         reverse: bool,
         durable: bool,
         on_damage: &str,
-        unpack: bool,
+        unpack: Option<bool>,
         name: Option<&str>,
     ) -> PyResult<Scan> {
         let py = slf.py();
@@ -112,7 +113,9 @@ impl ReadableStore {
         let mut options = ScanOptions::new().reverse(reverse).durable(durable).on_damage(on_damage);
         options.from_offset = from_offset.map(PhysicalOffset::new);
         options.until = until.map(PhysicalOffset::new);
-        options.unpack = unpack;
+        if let Some(unpack) = unpack {
+            options = options.unpack(unpack);
+        }
         options.filter = filter.map(|filter| read::filter(py, Some(filter))).transpose()?;
         options.from_time = from_time.map(|time| time.0);
         options.until_time = until_time.map(|time| time.0);

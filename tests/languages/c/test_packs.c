@@ -9,7 +9,7 @@ static const char TEXT[] = "20 pears, 20 pears, 20 pears, 20 pears, 20 pears, 20
 // Checks the stored record, and the messages in it, which all have TEXT.
 static void expect(cairn_store *store, cairn_append_result placed, int32_t sys_flag, size_t count) {
     cairn_batch *stored = nullptr, *messages = nullptr;
-    CHECK_OK(cairn_store_read_at(store, placed.physical_offset, &stored, &error));
+    CHECK_OK(cairn_store_read_log(store, placed.physical_offset, 1, 1, &stored, &error));
     const cairn_message_view view = view_at(stored, 0);
     CHECK((view.record_data[38] << 8 | view.record_data[39]) == sys_flag);
     CHECK_OK(cairn_message_view_unpack(&view, &messages, &error));
@@ -19,7 +19,13 @@ static void expect(cairn_store *store, cairn_append_result placed, int32_t sys_f
         const cairn_message_view message = view_at(messages, index);
         CHECK(message.sys_flag == 0 && message.body.length == strlen(TEXT));
         CHECK(memcmp(message.body.data, TEXT, strlen(TEXT)) == 0);
-        CHECK(message.end_offset == (index + 1 < count ? view.physical_offset : view.end_offset));
+        const int64_t offset = placed.physical_offset + (int64_t)index;
+        CHECK(message.physical_offset == offset);
+        CHECK(message.end_offset == (index + 1 < count ? offset + 1 : view.end_offset));
+        cairn_batch *alone = nullptr;
+        CHECK_OK(cairn_store_read_at(store, offset, &alone, &error));
+        CHECK(view_at(alone, 0).end_offset == message.end_offset);
+        cairn_batch_free(alone);
     }
     cairn_batch_free(messages);
 }
@@ -75,6 +81,10 @@ int main(int argc, char **argv) {
     message.reserved_2 = 1;
     INVALID(cairn_store_append(store, &message, nullptr, &error));
     cairn_batch_items_free(items);
+    cairn_scan_options both = CAIRN_SCAN_OPTIONS_INIT;
+    both.unpack = both.whole_packs = true;
+    cairn_cursor *cursor = nullptr;
+    INVALID(cairn_cursor_open_with(store, &both, &cursor, &error));
     test_messages_have_one_topic_and_queue(store);
     close_store(store);
     return 0;

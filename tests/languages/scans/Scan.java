@@ -41,8 +41,8 @@ public final class Scan {
         ScanOptions.defaults()
             .reverse(words[4].equals("1"))
             .durable(words[5].equals("1"))
-            .onDamage(words[6].equals("1") ? OnDamage.SKIP : OnDamage.FAIL)
-            .unpack(words[7].equals("1"));
+            .onDamage(words[6].equals("1") ? OnDamage.SKIP : OnDamage.FAIL);
+    options = words[7].equals("-") ? options : options.unpack(words[7].equals("1"));
     options = words[0].equals("-") ? options : options.fromOffset(Long.parseLong(words[0]));
     options = words[1].equals("-") ? options : options.until(Long.parseLong(words[1]));
     options = words[2].equals("-") ? options : options.topic(words[2]);

@@ -61,12 +61,15 @@ int main(int argc, char **argv) {
     char from_text[32], until_text[32], topic[32], tags[32];
     char key[32], from_time_text[32], until_time_text[32];
     cairn_scan_options options = CAIRN_SCAN_OPTIONS_INIT;
+    char unpack = 0;
     size_t count = 0;
-    while (scanf("%31s %31s %31s %31s %" SCNu32 " %" SCNu32 " %" SCNd32 " %" SCNu32 " %zu"
+    while (scanf("%31s %31s %31s %31s %" SCNu32 " %" SCNu32 " %" SCNd32 " %c %zu"
                  " %31s %31s %31s",
                  from_text, until_text, topic, tags, &options.reverse, &options.durable,
-                 &options.on_damage, &options.unpack, &count, key, from_time_text,
+                 &options.on_damage, &unpack, &count, key, from_time_text,
                  until_time_text) == 12) {
+        options.unpack = unpack == '1';
+        options.whole_packs = unpack == '0';
         int64_t from_time = atoll(from_time_text), until_time = atoll(until_time_text);
         int64_t from = atoll(from_text), until = atoll(until_text);
         cairn_filter *filter = nullptr;

@@ -29,12 +29,13 @@ static void scan(const cairnlog::Store &reader, const cairnlog::ScanOptions &opt
 
 int main(int argc, char **argv) {
     const auto reader = cairnlog::Store::open_reader(argv[argc - 1]);
-    std::string from, until, topic, tags, key, from_time, until_time;
+    std::string from, until, topic, tags, unpack, key, from_time, until_time;
     cairnlog::ScanOptions options;
     bool skips = false;
     long count = 0;
     while (std::cin >> from >> until >> topic >> tags >> options.reverse >> options.durable >>
-           skips >> options.unpack >> count >> key >> from_time >> until_time) {
+           skips >> unpack >> count >> key >> from_time >> until_time) {
+        options.unpack = unpack == "-" ? std::nullopt : std::optional(unpack == "1");
         options.key = key == "-" ? "" : key;
         options.from_time = time_of(from_time);
         options.until_time = time_of(until_time);

@@ -35,7 +35,7 @@ def rows() -> Iterator[tuple[dict[str, Any], int]]:
             "reverse": reverse == "1",
             "durable": durable == "1",
             "on_damage": "skip" if skip == "1" else "fail",
-            "unpack": unpack == "1",
+            "unpack": None if unpack == "-" else unpack == "1",
             "key": None if key == "-" else key,
             "from_time": time_of(from_time),
             "until_time": time_of(until_time),

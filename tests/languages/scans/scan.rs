@@ -14,7 +14,7 @@ fn scan(reader: &StoreReader, words: [&str; 12]) -> Result<()> {
     options.topic = (topic != "-").then_some(topic);
     options.filter = (tags != "-").then(|| Filter::tags(tags)).transpose()?;
     options.on_damage = if skip == "1" { OnDamage::Skip } else { OnDamage::Fail };
-    options.unpack = unpack == "1";
+    options = if unpack == "-" { options } else { options.unpack(unpack == "1") };
     options.key = (key != "-").then_some(key);
     options.from_time = from_time.parse().ok();
     options.until_time = until_time.parse().ok();

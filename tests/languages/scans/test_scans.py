@@ -36,7 +36,7 @@ ALL = 1_000_000
 
 def append_malformed_pack(store: cairnlog.Store, topic: str) -> cairnlog.AppendResult:
     """Only another writer can store this, so the mark gets its name after the append."""
-    placed = store.append(topic, b"no items", properties={"CAIRN_PACX": "1"})
+    placed = store.append(topic, b"\0\0\0\5 no items", properties={"CAIRN_PACX": "1"})
     rewrite(store, placed, lambda record: record.replace(b"_PACX", b"_PACK"))
     return placed
 
@@ -63,7 +63,7 @@ class Row:
     reverse: int = 0
     durable: int = 0
     skip: int = 0
-    unpack: int = 0
+    unpack: int | None = None
     count: int = ALL
     key: str | None = None
     from_time: int | None = None
@@ -98,7 +98,7 @@ def log(request, tmp_path):
                 compression = "lz4" if number % 32 == 31 else None
                 placed = store.append(topic, b"x" * size, tag=tag, compression=compression)
             ends = placed.physical_offset, placed.end_offset
-            stored = len(store.read_at(placed.physical_offset).body)
+            stored = len(next(store.scan(placed.physical_offset, unpack=False)).body)
             flags = number in DAMAGED, number < 300
             messages.append(Listed(*ends, topic, tag, stored, unpacked, *flags))
 
@@ -120,11 +120,19 @@ def log(request, tmp_path):
 def table(messages):
     """The rows, each with the error for which it is refused."""
     low, high = messages[20].start, messages[250].end
+    # The third message of a pack, and the fifth of a large one.
+    inside = messages[17].start + 2, messages[37].start + 4
+    for unpack, tag, count in itertools.product((None, 1), (None, "new"), (ALL, 3)):
+        yield Row(*inside, tag=tag, unpack=unpack, count=count), None
+        yield Row(*inside[::-1], tag=tag, reverse=1, unpack=unpack, count=count), None
+    yield Row(start=inside[0], unpack=0), "NOT_A_RECORD"
     for has_start, has_until, *options in itertools.product(
         (0, 1), (0, 1), (None, "plums"), (None, "new"), *[(0, 1)] * 4, (ALL, 40)
     ):
         start, until = (high, low) if options[2] else (low, high)
-        yield Row(start if has_start else None, until if has_until else None, *options), None
+        row = Row(start if has_start else None, until if has_until else None, *options)
+        # The default gives the same messages as the option.
+        yield replace(row, unpack=None) if row.unpack and not row.durable else row, None
     yield Row(until=0), None
     yield Row(start=0, reverse=1), None
     yield Row(start=low, until=high, reverse=1), "INVALID_ARGUMENT"
@@ -138,13 +146,17 @@ def unpack(one, row):
         return [one]
     if one.unpacked is None:
         return [replace(one, is_damaged=True)]
-    return [replace(one, tag=tag, size=size) for tag, size in one.unpacked]
+    borders = [*range(one.start, one.start + len(one.unpacked)), one.end]
+    return [
+        replace(one, start=start, end=end, tag=tag, size=size)
+        for (start, end), (tag, size) in zip(itertools.pairwise(borders), one.unpacked, strict=True)
+    ]
 
 
 def expected(row, messages):
     """The words of a row before its offset, and the messages that a later scan must return."""
     low, high = (row.until, row.start) if row.reverse else (row.start, row.until)
-    if row.unpack:
+    if row.unpack != 0:
         messages = [part for one in messages for part in unpack(one, row)]
     within = [
         one
@@ -272,7 +284,5 @@ def test_a_table_of_scans_gives_the_same_in_each_language(language, log, tmp_pat
             printed, _, offset = line.partition("offset ")
             assert printed.strip() == words, (command[-1], row)
             if offset not in ("", "-1"):
-                # The next scan repeats a half-read pack.
-                found = [one for one in found if not rest or one.start != rest[0].start]
                 is_before = [(one.start < int(offset)) != bool(row.reverse) for one in found + rest]
                 assert is_before == [True] * len(found) + [False] * len(rest), (command[-1], row)

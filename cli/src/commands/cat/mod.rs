@@ -14,7 +14,7 @@ use self::printer::Printer;
 use crate::arguments::Cat;
 use crate::failure::{Failure, Outcome};
 use crate::names;
-use crate::snapshot::{Found, Search, Snapshot, Wanted};
+use crate::snapshot::{Found, Packs, Search, Snapshot, Wanted};
 
 pub(crate) fn run(command: &Cat, options: &StoreOptions) -> Outcome {
     let mut wanted = wanted_by(command)?;
@@ -23,7 +23,7 @@ pub(crate) fn run(command: &Cat, options: &StoreOptions) -> Outcome {
     }
     let mut printer = Printer::new(command);
     let log = Snapshot::open(&command.dir, options)?;
-    let start = start_offset(command, &log, &mut printer)?;
+    let start = start_offset(command, &log, wanted.packs, &mut printer)?;
     if command.reverse {
         wanted.until_offset = start;
     } else {
@@ -56,22 +56,8 @@ pub(crate) fn run(command: &Cat, options: &StoreOptions) -> Outcome {
 
 /// The wanted messages, without their physical offsets.
 fn wanted_by(command: &Cat) -> Result<Wanted<'_>, Failure> {
-    let refusal = if command.reverse && command.follow {
-        Some("--reverse cannot be used with --follow, because no older message can arrive")
-    } else if command.after_offset.is_some() && command.unpack && command.max.is_some() {
-        Some(
-            "--after-offset cannot be used with both --unpack and --max, because a page can end \
-             inside a pack, whose messages share one offset",
-        )
-    } else if command.name.is_some() && command.unpack && command.max.is_some() {
-        Some(
-            "--name cannot be used with both --unpack and --max, because a name commits whole \
-             packs",
-        )
-    } else {
-        None
-    };
-    if let Some(why) = refusal {
+    if command.reverse && command.follow {
+        let why = "--reverse cannot be used with --follow, because no older message can arrive";
         return Err(Failure::Usage(format!("wrong usage: {why}")));
     }
     Ok(Wanted {
@@ -89,24 +75,29 @@ fn wanted_by(command: &Cat) -> Result<Wanted<'_>, Failure> {
         only_messages: !command.shape.json || command.name.is_some(),
         reverse: command.reverse,
         durable: command.durable,
-        unpack: command.unpack,
+        packs: match (command.unpack, command.shape.json) {
+            (true, _) => Packs::Unpacked,
+            (false, true) => Packs::Whole,
+            (false, false) => Packs::AsMessages,
+        },
     })
 }
 
-/// The physical offset of `--from-offset` or `--after-offset`. Reports one inside a record.
+/// The physical offset of `--from-offset` or `--after-offset`. Reports one that no message has.
 fn start_offset(
     command: &Cat,
     log: &Snapshot,
+    packs: Packs,
     printer: &mut Printer<'_>,
 ) -> Result<Option<u64>, Failure> {
     let Some(typed) = command.from_offset.or(command.after_offset) else { return Ok(None) };
     if command.after_offset.is_some()
         && !command.reverse
-        && let Some(end) = log.end_of_record(typed)
+        && let Some(end) = log.end_of_message(typed, packs)
     {
         return Ok(Some(end));
     }
-    let next = log.border_from(typed)?;
+    let next = log.start_from(typed, packs)?;
     if next != typed {
         printer.report(&format!(
             "no message begins at physical offset {typed}; the next one begins at {next}"
@@ -115,8 +106,8 @@ fn start_offset(
     Ok(Some(next))
 }
 
-/// Goes back over the last `count` wanted messages. It prints those of the oldest record, which can
-/// be a pack with earlier ones. Returns the physical offset at which the others begin.
+/// Goes back over the last `count` wanted messages. It prints those with the oldest physical offset,
+/// which earlier ones can share. Returns the physical offset at which the others begin.
 fn begin_last(
     log: &Snapshot,
     wanted: &Wanted<'_>,
@@ -147,6 +138,6 @@ fn begin_last(
     }
     older_damage.iter().rev().try_for_each(|damage| printer.report(damage))?;
     oldest.iter().rev().try_for_each(|message| printer.print(message))?;
-    let after_oldest = oldest.last().and_then(|it| log.end_of_record(it.physical_offset().get()));
+    let after_oldest = oldest.iter().map(|it| it.end_offset().get()).max();
     Ok(after_oldest.or(log.end(wanted.durable)?).max(wanted.from_offset))
 }

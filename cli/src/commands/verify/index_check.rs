@@ -1,6 +1,6 @@
 //! Checks the key index against the log: chains, entries, and missing keys.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -121,11 +121,12 @@ impl IndexCheck {
             return Ok(());
         }
         self.started = true;
+        let packed_hashes = packed_key_hashes(record);
         // RocketMQ 5.4 and later also find messages by their tag.
         let tag = || record.tag().map(|tag| key_hash(&record.topic(), &format!("T#{tag}")));
         for placed in &pointing {
             let hash = placed.entry.key_hash;
-            if !hashes.contains(&hash) && tag() != Some(hash) {
+            if !hashes.contains(&hash) && !packed_hashes.contains(&hash) && tag() != Some(hash) {
                 findings.add(
                     at(placed, "the hash of the entry matches no key of its record")
                         .differs(format!("{hashes:?}"), placed.entry.key_hash),
@@ -137,9 +138,12 @@ impl IndexCheck {
             self.lacking += if pointing.is_empty() { is_late } else { 0 };
             return Ok(());
         }
-        let absent = hashes
-            .iter()
-            .find(|hash| !pointing.iter().any(|placed| placed.entry.key_hash == **hash));
+        let indexed: BTreeSet<_> = pointing.iter().map(|placed| placed.entry.key_hash).collect();
+        // A broker indexes none of the keys inside a pack.
+        let has_packed =
+            packed_hashes.iter().any(|it| indexed.contains(it) && !hashes.contains(it));
+        let mut expected = hashes.iter().chain(packed_hashes.iter().filter(|_| has_packed));
+        let absent = expected.find(|hash| !indexed.contains(hash));
         if let Some(hash) = absent.filter(|_| !self.usage.was_removed(record.physical_offset())) {
             findings.add(
                 Finding::new(
@@ -290,4 +294,16 @@ fn key_hashes(record: &RecordView<'_>) -> Vec<i32> {
     let unique = record.property(PROPERTY_UNIQUE_KEY);
     let keys = record.key_bytes().map(String::from_utf8_lossy);
     unique.into_iter().chain(keys).map(|key| key_hash(&topic, &key)).collect()
+}
+
+/// The hashes of the keys of the messages in a pack or an inner batch.
+fn packed_key_hashes(record: &RecordView<'_>) -> BTreeSet<i32> {
+    let mut hashes = BTreeSet::new();
+    if record.is_pack() && record.sys_flag() & TRANSACTION_ROLLBACK != TRANSACTION_ROLLBACK {
+        let topic = record.topic();
+        record.for_each_packed_key(&mut |key| {
+            hashes.insert(key_hash(&topic, &String::from_utf8_lossy(key)));
+        });
+    }
+    hashes
 }

@@ -61,6 +61,9 @@ pub(super) fn task(record: &RecordView<'_>) -> Option<String> {
 
 /// The beginning of a body as text, or its size if it is no text.
 pub(super) fn preview(record: &RecordView<'_>, max_bytes: usize) -> String {
+    if let Some(count) = record.packed_count() {
+        return format!("(a pack of {count} {})", if count == 1 { "message" } else { "messages" });
+    }
     let Ok(found) = decompressed(record, max_bytes) else {
         return format!("({} bytes that cannot be decompressed)", record.body().len());
     };

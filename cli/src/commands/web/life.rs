@@ -76,24 +76,38 @@ impl Event {
     }
 }
 
-/// The message at the physical offset in the field `offset`.
+/// The record at the physical offset in the field `offset`.
 pub(super) fn asked_for(site: &Site, asked: &Asked) -> Result<MessageView, Failure> {
     let offset = asked.number("offset")?.unwrap_or(u64::MAX);
     let why = "no good message begins there. Its file may have been deleted";
     site.log()?
-        .message_at(offset)
+        .record_at(offset)
         .ok_or_else(|| Failure::failed(format!("physical offset {offset}"), why))
 }
 
 pub(super) fn message(site: &Site, asked: &Asked) -> Answer {
-    Ok(with_history(site, &asked_for(site, asked)?, None))
+    let log = site.log()?;
+    let Some((message, pack)) = asked.number("offset")?.and_then(|it| log.packed_at(it)) else {
+        return Ok(with_history(site, &asked_for(site, asked)?, None));
+    };
+    Ok(with_history_of(site, &message, &pack, None))
 }
 
 /// A message with its body, and with its history in one group or in all.
 pub(super) fn with_history(site: &Site, message: &MessageView, group: Option<&str>) -> Value {
+    with_history_of(site, message, message, group)
+}
+
+/// `record` is the message itself, or its pack.
+fn with_history_of(
+    site: &Site,
+    message: &MessageView,
+    record: &MessageView,
+    group: Option<&str>,
+) -> Value {
     let deadline = Instant::now() + PATIENCE;
     let mut life = Life { site, log: OnceCell::new(), events: Vec::new(), deadline };
-    let failure = life.tell(message, group).err().map(super::site::text_of);
+    let failure = life.tell(record, group).err().map(super::site::text_of);
     let (content, body_error) = match decompressed(&message.record(), SHOWN_BYTES) {
         Ok(content) => (content, None),
         Err(error) => (None, Some(error.to_string())),
@@ -104,6 +118,8 @@ pub(super) fn with_history(site: &Site, message: &MessageView, group: Option<&st
         "decompressed_base64": content.as_ref().map(|content| STANDARD.encode(&content.bytes)),
         "is_cut": content.is_some_and(|content| content.is_cut),
         "body_error": body_error,
+        "is_pack": message.record().is_pack(),
+        "packed_messages": record.record().packed_count(),
         "life": life.events,
         "life_failure": failure,
     })
@@ -261,7 +277,7 @@ impl Life<'_> {
     }
 
     fn message_at(&self, offset: u64) -> Result<Option<MessageView>, Failure> {
-        Ok(self.log()?.message_at(offset))
+        Ok(self.log()?.record_at(offset))
     }
 
     fn log(&self) -> Result<&Snapshot, Failure> {

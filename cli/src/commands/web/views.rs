@@ -16,7 +16,7 @@ use crate::commands::group_jobs::{BacklogRow, Counts};
 use crate::commands::{query, topics};
 use crate::failure::Failure;
 use crate::rocketmq::TIMER_TOPIC;
-use crate::snapshot::{Snapshot, Wanted};
+use crate::snapshot::{Packs, Snapshot, Wanted};
 use crate::{open, task_names};
 
 /// The most bytes of a body in a list.
@@ -138,6 +138,7 @@ pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
         until_time: asked.parsed("to", parse_end_time)?,
         until_offset: asked.number("before")?,
         only_messages: asked.text("own").is_none(),
+        packs: Packs::AsMessages,
         ..Wanted::default()
     };
     let id = asked.text("id");
@@ -148,7 +149,8 @@ pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
     let Page { messages, damage, searched, before } = if let Some(id) = id {
         with_id(&log, id, &wanted, &test)?
     } else {
-        wanted.until_offset = wanted.until_offset.map(|it| log.border_from(it)).transpose()?;
+        let before = wanted.until_offset.map(|it| log.start_from(it, wanted.packs));
+        wanted.until_offset = before.transpose()?;
         let limits = Limits { messages: asked.limit()?, deadline: Instant::now() + PATIENCE };
         search::newest(&log, wanted, &test, limits)?
     };

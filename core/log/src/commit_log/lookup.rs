@@ -30,6 +30,13 @@ pub fn is_border(log: &MappedFileQueue, offset: u64) -> bool {
     log.pin(offset).is_none_or(|pin| parse(pin.bytes(), offset, CrcCheck::Skip).is_ok())
 }
 
+/// The pack or inner batch that a physical offset is in, with its CRC not checked. `None` at a
+/// border.
+pub(crate) fn pack_around(log: &MappedFileQueue, offset: u64) -> Option<MessageView> {
+    let start = (!is_border(log, offset)).then(|| border_before(log, offset + 1).ok())??;
+    find_at(log, start).filter(|stored| stored.record().is_pack())
+}
+
 /// Fails if a physical offset is inside a record, a blank or a damaged range.
 pub(crate) fn check_is_border(log: &MappedFileQueue, offset: PhysicalOffset) -> Result<()> {
     match log.pin(offset.get()) {

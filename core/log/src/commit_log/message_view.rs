@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
-use crate::files::codec::pack::{Unpacked, is_packed, unpack};
 use crate::files::codec::record::RecordLayout;
 use crate::files::codec::{PropertyIter, RecordView};
 use crate::files::mapped::{MappedFile, Pin, Place};
@@ -123,9 +122,9 @@ impl MessageView {
         flag -> i32;
         /// The queue offset: the index of the message in its queue.
         queue_offset -> QueueOffset;
-        /// The physical offset at which the record begins.
+        /// The physical offset of the message; see [`RecordView::physical_offset`].
         physical_offset -> PhysicalOffset;
-        /// The physical offset after the last byte of the record; see [`RecordView::end_offset`].
+        /// The physical offset after the message; see [`RecordView::end_offset`].
         end_offset -> PhysicalOffset;
         /// When the producer created the message, in milliseconds since the Unix epoch.
         born_timestamp_ms -> i64;
@@ -221,36 +220,9 @@ impl MessageView {
     ///
     /// # Errors
     ///
-    /// Those of [`RecordView::content`].
+    /// Those of [`RecordView::text`].
     pub fn text(&self) -> Result<Cow<'_, str>> {
         self.record().text()
-    }
-
-    /// The messages in a pack or an inner batch, as a scan with
-    /// [`unpack`](crate::ScanOptions::unpack) returns them. Any other message gives itself, without
-    /// its compression.
-    ///
-    /// # Errors
-    ///
-    /// - [`Status::Corruption`](crate::Status::Corruption): the message cannot be taken apart.
-    /// - [`Status::OutOfMemory`](crate::Status::OutOfMemory): there is no memory for the result.
-    pub fn unpack(&self) -> Result<Vec<Self>> {
-        Ok(Self::unpack_record(&self.record())?.unwrap_or_else(|| vec![self.clone()]))
-    }
-
-    /// Like [`MessageView::unpack`]. `None` if there is nothing to unpack.
-    #[doc(hidden)]
-    pub fn unpack_record(record: &RecordView<'_>) -> Result<Option<Vec<Self>>> {
-        if !is_packed(record) {
-            return Ok(None);
-        }
-        let Unpacked { bytes, records } = unpack(record, &|_| true, &mut Vec::new())?;
-        let mut pin = Pin::of_bytes(bytes);
-        let view = |(start, layout)| {
-            pin.seek(start as u64);
-            Self::holding(&pin, layout)
-        };
-        Ok(Some(records.into_iter().map(view).collect()))
     }
 
     /// The value of a property. Bytes that are not UTF-8 are replaced.

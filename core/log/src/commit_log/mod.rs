@@ -23,6 +23,7 @@
 //! | `damage` | decides where damage ends |
 //! | `records` | is the iterator over a range, for recovery and the engine |
 //! | `lookup` | finds what is at a physical offset, or before it |
+//! | `packed` | gives the messages of one pack |
 //! | `scan` | is the public iterator, with its filters and waits |
 //! | `entries` | lists all that an unrecovered log has, for checks |
 //!
@@ -56,6 +57,7 @@ mod lookup;
 mod message_view;
 pub(crate) mod next_offsets;
 pub(crate) mod old_damage;
+mod packed;
 pub(crate) mod presence;
 mod read_only;
 mod reads;
@@ -81,13 +83,15 @@ pub(crate) use damage::record_after_damage;
 pub use entries::{Entries, LogEntry, StoredLog};
 pub(crate) use free_space::FreeSpace;
 pub use lookup::{border_before, find_at, is_border, layout_at};
-pub(crate) use lookup::{check_is_border, check_undamaged_at, record_before};
+pub(crate) use lookup::{check_is_border, check_undamaged_at, pack_around, record_before};
 pub use message_view::MessageView;
 #[cfg(any(test, feature = "test-hooks"))]
 pub use message_view::RECORDS_READ;
 pub use stored_body::StoredBody;
 
 pub use message_view::BorrowedMessage;
+pub use packed::later_packed_at;
+pub(crate) use packed::read_message_at;
 pub(crate) use presence::paths_of;
 pub(crate) use read_only::check_locations;
 pub use read_only::{open_listed, open_log, open_read_only};
@@ -98,7 +102,7 @@ pub use scan::SavePosition;
 pub use scan::{
     Deletions, Direction, Filled, FirstMessage, FollowLog, Locator, Scan, Sink, open_tail,
 };
-pub(crate) use scan::{ScanContext, check_range, open_reverse, open_scan};
+pub(crate) use scan::{ScanContext, SelectPacked, Unpack, check_range, open_reverse, open_scan};
 pub(crate) use topics::QueueState;
 pub use topics::TopicTable;
 pub use topics::same_directory;

@@ -39,7 +39,7 @@ impl Batch {
     }
 }
 
-/// Reads the message whose record begins at a physical offset.
+/// Reads the record that begins at a physical offset. A pack stays whole.
 pub fn read_at(queue: &MappedFileQueue, offset: PhysicalOffset) -> Result<MessageView> {
     check_range(queue, offset)?;
     let Some(pin) = queue.pin(offset.get()) else {
@@ -66,7 +66,7 @@ fn walk_log(
     let mut scan = open_scan(queue, from, crc)?;
     let mut end = None;
     loop {
-        match scan.step_with(&mut see) {
+        match scan.step_with(&mut see, |_| None) {
             Some(Ok(true)) => end = Some(scan.offset()),
             Some(Err(error)) if end.is_none() => return Err(error),
             // The good messages come first. The next read reports the damage.

@@ -7,7 +7,7 @@ use super::build_record::properties_of;
 use super::content_size::{check_content_size, checked_content};
 use crate::files::codec::content::compressed;
 use crate::files::codec::pack::{check_pack, has_inherited_mark, has_pack_mark};
-use crate::files::codec::properties::PROPERTY_PACK;
+use crate::files::codec::properties::{PROPERTY_PACK, PROPERTY_PACK_KEYS, PROPERTY_TAGS};
 use crate::files::codec::record::sys_flag::COMPRESSION_METHOD;
 use crate::runtime::error::Result;
 use crate::types::message::{Compression, Message};
@@ -18,6 +18,8 @@ pub struct StoredBody<'m> {
     message: Message<'m>,
     body: Cow<'m, [u8]>,
     properties: Cow<'m, [(&'m str, &'m str)]>,
+    /// The tag that a pack takes from its messages.
+    shared_tag: Option<String>,
 }
 
 impl<'m> StoredBody<'m> {
@@ -38,11 +40,17 @@ impl<'m> StoredBody<'m> {
         }
         let content = checked_content(message.body, message.sys_flag, max_bytes)?;
         let mut properties = Cow::Borrowed(message.properties);
+        let mut shared_tag = None;
         if has_inherited_mark(&message) {
             // After the compression, the mark would count.
             properties.to_mut().retain(|(name, _)| *name != PROPERTY_PACK);
         } else if has_pack_mark(&message) {
-            check_pack(&content, properties_of(&message, &[]).length())?;
+            let summary = check_pack(&content, properties_of(&message, &[]).length())?;
+            properties.to_mut().retain(|(name, _)| *name != PROPERTY_PACK_KEYS);
+            properties.to_mut().push((PROPERTY_PACK_KEYS, summary.keys_mark));
+            if message.tag.is_none() && properties.iter().all(|(name, _)| *name != PROPERTY_TAGS) {
+                shared_tag = summary.tag.map(str::to_owned);
+            }
         }
         if compresses && !body.is_empty() {
             let smaller = compressed(&body, method)?;
@@ -51,10 +59,11 @@ impl<'m> StoredBody<'m> {
                 message.sys_flag = message.sys_flag & !COMPRESSION_METHOD | method;
             }
         }
-        Ok(Self { message, body, properties })
+        Ok(Self { message, body, properties, shared_tag })
     }
 
     pub fn message(&self) -> Message<'_> {
-        Message { body: &self.body, properties: &self.properties, ..self.message }
+        let tag = self.shared_tag.as_deref().or(self.message.tag);
+        Message { tag, body: &self.body, properties: &self.properties, ..self.message }
     }
 }

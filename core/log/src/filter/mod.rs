@@ -21,7 +21,7 @@ use self::evaluate::Node;
 pub use self::select::Selection;
 use self::tags::TagSet;
 use crate::commit_log::MessageView;
-use crate::files::codec::RecordView;
+use crate::files::codec::{PropertyIter, RecordView};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
@@ -208,13 +208,19 @@ impl Filter {
     #[must_use]
     #[inline(always)]
     pub fn matches_record(&self, record: &RecordView<'_>) -> bool {
+        matches!(self.kind, Kind::All) || self.matches_properties(record.own_properties_raw())
+    }
+
+    #[inline(always)]
+    fn matches_properties(&self, encoded: &[u8]) -> bool {
+        let properties = || PropertyIter::to_forward(encoded);
         match &self.kind {
             Kind::All => true,
-            Kind::Tags(tags) => tags.wants(record.properties()),
-            Kind::Sql(node) => node.wants(&record.properties()),
+            Kind::Tags(tags) => tags.wants(properties()),
+            Kind::Sql(node) => node.wants(&properties()),
             Kind::Either(either) => {
                 let (tags, node) = &**either;
-                tags.wants(record.properties()) || node.wants(&record.properties())
+                tags.wants(properties()) || node.wants(&properties())
             }
         }
     }

@@ -4,10 +4,10 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use super::Filter;
-use crate::commit_log::{BlockLocator, Locator, Query, Scan};
+use crate::commit_log::{BlockLocator, Locator, Query, Scan, SelectPacked};
 use crate::files::blocks::Key;
 use crate::files::codec::RecordView;
-use crate::files::codec::properties::{PROPERTY_KEYS, PROPERTY_UNIQUE_KEY, split_keys};
+use crate::files::codec::unpack::Pack;
 use crate::files::mapped::MappedFileQueue;
 
 /// The options of a scan that test each message.
@@ -19,7 +19,7 @@ pub struct Selection {
     pub key: Option<String>,
     /// In milliseconds since the Unix epoch. Both ends are included.
     pub store_times: RangeInclusive<i64>,
-    /// Whether the filter and the key test the messages in a pack, and not the pack.
+    /// Whether the filter tests the messages in a pack, and not the pack.
     pub unpacks: bool,
     /// The physical offsets of the records that count as if they had the topic and the key. They
     /// ascend. Locators do not know them, so the scan must [include](Scan::including) them.
@@ -37,7 +37,7 @@ impl Default for Selection {
             filter: None,
             key: None,
             store_times: i64::MIN..=i64::MAX,
-            unpacks: false,
+            unpacks: true,
             stand_ins: Vec::new(),
             all_records: false,
         }
@@ -78,7 +78,7 @@ impl Selection {
             || self.key.is_some()
     }
 
-    /// Whether a stored record is wanted, or can be a pack with a wanted message.
+    /// Whether a stored record is wanted, apart from the key and the filter.
     #[inline]
     fn may_have(&self, record: &RecordView<'_>) -> bool {
         let has_topic = |topic: &String| record.topic_bytes() == topic.as_bytes();
@@ -91,8 +91,15 @@ impl Selection {
     #[inline]
     fn has(&self, record: &RecordView<'_>) -> bool {
         self.may_have(record)
-            && self.key.as_ref().is_none_or(|key| has_key(record, key) || self.is_stand_in(record))
+            && self
+                .key
+                .as_ref()
+                .is_none_or(|key| record.is_found_by(key) || self.is_stand_in(record))
             && self.filter.as_ref().is_none_or(|filter| filter.matches_record(record))
+    }
+
+    fn is_key_of(&self, record: &RecordView<'_>, key: &str) -> bool {
+        record.has_own_key(key) || self.is_stand_in(record)
     }
 
     #[inline]
@@ -102,16 +109,20 @@ impl Selection {
     }
 }
 
-/// Whether a message has a key, or its pack has.
-fn has_key(record: &RecordView<'_>, key: &str) -> bool {
-    if !record.is_unpacked() {
-        return record.is_found_by(key);
+impl SelectPacked for Selection {
+    fn is_worth_unpacking(&self, stored: &RecordView<'_>) -> bool {
+        let may_have_key = |key| stored.may_have_packed_keys() || self.is_key_of(stored, key);
+        self.may_have(stored) && self.key.as_deref().is_none_or(may_have_key)
     }
-    // The record has the properties of the pack, and then its own.
-    record.properties().any(|(name, value)| {
-        name == PROPERTY_KEYS.as_bytes() && split_keys(value).any(|one| one == key.as_bytes())
-            || name == PROPERTY_UNIQUE_KEY.as_bytes() && value == key.as_bytes()
-    })
+
+    fn select_in(&self, stored: &RecordView<'_>, pack: &mut Pack) {
+        if let Some(key) = &self.key {
+            pack.select_key(key, self.is_key_of(stored, key));
+        }
+        if let Some(filter) = self.filter.as_ref().filter(|filter| !filter.is_all()) {
+            pack.select_matching(&|properties| filter.matches_properties(properties));
+        }
+    }
 }
 
 impl Scan {
@@ -128,13 +139,10 @@ impl Scan {
         if selection.topic.is_some() {
             self.show_internal_topics();
         }
-        if self.unpacks() {
-            let selection = selection.clone();
-            self = self.unpacking_only(move |record| selection.may_have(record));
-        }
         if let Some(locator) = selection.block_locator(self.log()) {
             self = self.locating(locator);
         }
-        self.where_record(move |record| selection.has(record))
+        let selection = Arc::new(selection);
+        self.where_record(Arc::clone(&selection) as _, move |record| selection.has(record))
     }
 }

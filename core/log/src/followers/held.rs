@@ -6,7 +6,10 @@ use std::sync::{Arc, Weak};
 
 use super::position::{FILE_BYTES, Position, Saved};
 use super::{check_name, directory_of};
-use crate::commit_log::{MessageView, SavePosition, Scan, border_before, check_is_border, find_at};
+use crate::commit_log::{
+    MessageView, SavePosition, Scan, border_before, check_is_border, find_at, later_packed_at,
+    pack_around,
+};
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::filter::Selection;
@@ -129,7 +132,11 @@ impl HeldName {
     }
 
     fn position_at(&self, offset: u64) -> Result<Position> {
-        check_is_border(&self.log, PhysicalOffset::new(offset))?;
+        let at = PhysicalOffset::new(offset);
+        if later_packed_at(&self.log, at)?.is_some() {
+            return Ok(Position::after(offset, pack_around(&self.log, offset).as_ref()));
+        }
+        check_is_border(&self.log, at)?;
         Ok(Position::after(offset, self.last_record_before(offset)?.as_ref()))
     }
 
@@ -151,6 +158,7 @@ impl HeldName {
             return Ok(to);
         };
         let from = PhysicalOffset::new(from.max(self.log.min_offset()));
+        let from = pack_around(&self.log, from.get()).map_or(from, |it| it.physical_offset());
         let later = Selection { store_times: later_ms..=i64::MAX, ..Selection::default() };
         let scan = Scan::new(&self.log, from, CrcCheck::Skip).ending_at(to);
         let mut scan = scan.skipping_damage(&Arc::default()).keeping_damage().selecting(later);

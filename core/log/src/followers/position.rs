@@ -23,7 +23,7 @@ const FIELD_BYTES: usize = 52;
 
 const NAME_AN_OFFSET: &str = "open the scan with an offset, such as 0 for the oldest message";
 
-/// A physical offset, with a fingerprint of the last record before it.
+/// A physical offset, with a fingerprint of the last record that begins before it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Position {
     pub(super) offset: u64,
@@ -64,7 +64,7 @@ impl Position {
         }
         let is_damaged = is_in_log
             && check_undamaged_at(log, self.record.start).is_err()
-            && is_border(log, self.offset);
+            && is_border(log, self.offset.max(self.record.end));
         if !is_damaged {
             let what = "another program has cut or replaced the log since this name has committed";
             return refusal(what, NAME_AN_OFFSET);

@@ -113,8 +113,8 @@ impl Log {
     }
 
     /// Like [`Log::append`], for the messages of a batch as one compressed message: a *pack*. Any
-    /// topic takes it. It has the fields of `batch.shared`, and only these count for queues and
-    /// keys. A scan with [`unpack`](crate::ScanOptions::unpack) returns the messages in it.
+    /// topic takes it. It has the fields of `batch.shared`, and only these count for queues. Scans
+    /// return the messages in it one by one.
     ///
     /// # Errors
     ///

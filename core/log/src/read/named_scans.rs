@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{OnDamage, ReadableLog, ScanOptions};
-use crate::commit_log::Scan;
+use crate::commit_log::{Scan, check_is_border};
 use crate::files::lock::wait_for_removal;
 use crate::followers::{self, FollowerInfo, HeldName};
 use crate::runtime::error::{Error, Result};
@@ -74,6 +74,9 @@ impl ReadableLog {
         from: PhysicalOffset,
         options: &ScanOptions<'_>,
     ) -> Result<Scan> {
+        if !options.unpack {
+            check_is_border(self.files_now()?, from)?;
+        }
         loop {
             let scan = self.scan_holding(held, from, options)?;
             self.check_knows_durable()?;

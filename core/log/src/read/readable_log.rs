@@ -108,19 +108,36 @@ impl ReadableLog {
         PhysicalOffset::new(self.files.published())
     }
 
-    /// Reads the message whose record begins at a physical offset. Always verifies its CRC.
+    /// Reads the message that has a physical offset, also one in a pack. Always verifies its CRC.
     ///
     /// # Errors
     ///
     /// - [`Status::OffsetOutOfRange`]: the physical offset is outside the readable log.
-    /// - [`Status::NotARecord`]: no record begins there.
+    /// - [`Status::NotARecord`]: no message begins there.
     /// - [`Status::Corruption`]: the record is damaged.
     pub fn read_at(&self, offset: PhysicalOffset) -> Result<MessageView> {
+        commit_log::read_message_at(self.files_now()?, offset)
+    }
+
+    /// Like [`Self::read_at`], for a record as it is stored.
+    #[doc(hidden)]
+    pub fn read_record_at(&self, offset: PhysicalOffset) -> Result<MessageView> {
         commit_log::read_at(self.files_now()?, offset)
     }
 
+    /// The pack or inner batch from which a message was unpacked. `None` for any other message.
+    #[doc(hidden)]
+    pub fn pack_of(&self, message: &MessageView) -> Result<Option<MessageView>> {
+        if !message.record().is_unpacked() {
+            return Ok(None);
+        }
+        let offset = message.physical_offset();
+        let around = commit_log::pack_around(self.files_now()?, offset.get());
+        self.read_record_at(around.map_or(offset, |pack| pack.physical_offset())).map(Some)
+    }
+
     /// Reads all records in log order, from the one at a physical offset on. Unlike a scan, this
-    /// includes those that the store writes for itself.
+    /// includes those that the store writes for itself, and leaves packs whole.
     ///
     /// Returns at most `max_messages`, and at most `max_bytes` of records, but always the first
     /// message. At the end of the log the batch is empty. If a record after the first is damaged,
@@ -155,7 +172,7 @@ impl ReadableLog {
     /// - [`Status::OffsetOutOfRange`]: the physical offset is outside the readable log.
     /// - [`Status::MissingFile`]: the oldest log file is lost, and the scan would need it.
     pub fn scan(&self, from: PhysicalOffset) -> Result<Scan> {
-        Ok(self.scan_records(from)?.hiding(&self.deletions))
+        Ok(self.scan_records(from)?.unpacking_packs().hiding(&self.deletions))
     }
 
     /// Like [`Self::scan`], with all the records of [`Self::read_log`].
@@ -232,9 +249,7 @@ impl ReadableLog {
         if skips {
             scan = scan.skipping_damage(&self.scans);
         }
-        if options.unpack {
-            scan = scan.unpacking();
-        }
+        scan = scan.unpacking(options.unpacked());
         if let Some(name) = &options.held_name {
             scan = scan.holding(Arc::clone(name));
         }

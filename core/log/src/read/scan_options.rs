@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::commit_log::{SavePosition, check_key, check_topic};
+use crate::commit_log::{SavePosition, Unpack, check_key, check_topic};
 use crate::files::clock::Clock;
 use crate::filter::{Filter, Selection};
 use crate::runtime::error::{Error, Result};
@@ -38,7 +38,7 @@ pub enum OnDamage {
 /// assert_eq!(newest_first.next().transpose()?.unwrap().body(), b"3 plums");
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 #[non_exhaustive]
 #[must_use]
 pub struct ScanOptions<'a> {
@@ -55,7 +55,7 @@ pub struct ScanOptions<'a> {
     /// Only messages that match.
     pub filter: Option<Filter>,
     /// Only messages that have this key among their keys, or as their unique key. It is not empty,
-    /// and has no space. With `unpack`, a message also has the keys of its pack.
+    /// and has no space. A key of a pack that none of its messages has selects all of them.
     ///
     /// In a `Store`, a scan with a topic also finds a job whose message retention has deleted, as
     /// `query_key` does. It returns the newest record of the job, at the place of that record.
@@ -84,13 +84,12 @@ pub struct ScanOptions<'a> {
     pub durable: bool,
     /// What the scan does when it meets damage.
     pub on_damage: OnDamage,
-    /// Whether the scan returns the messages of a pack or an inner batch one by one, and each body
-    /// without its compression. The filter and the key then test each message.
-    ///
-    /// Until the last message of a pack, the scan's offset stays before the pack. So a scan that
-    /// begins there repeats a half-read pack, and loses nothing. A pack that cannot be taken apart
-    /// is damage.
+    /// Whether the scan returns the messages of a pack or an inner batch one by one, which is the
+    /// default. A pack that cannot be taken apart is then damage. Otherwise it returns whole packs,
+    /// and cannot begin inside one.
     pub unpack: bool,
+    /// Whether the program has asked for that by name.
+    is_unpack_named: bool,
     /// The name under which the store keeps the position of the scan, which
     /// [`commit`](crate::Scan::commit) saves. It has 1 to 127 letters, digits, `%`, `-`, `_` and
     /// `|`.
@@ -101,6 +100,29 @@ pub struct ScanOptions<'a> {
     pub name: Option<&'a str>,
     /// See [`Self::continuing`].
     pub(super) held_name: Option<Arc<dyn SavePosition>>,
+}
+
+impl Default for ScanOptions<'_> {
+    fn default() -> Self {
+        Self {
+            from_offset: None,
+            until: None,
+            topic: None,
+            filter: None,
+            key: None,
+            from_time: None,
+            until_time: None,
+            queue_id: None,
+            all_records: false,
+            reverse: false,
+            durable: false,
+            on_damage: OnDamage::default(),
+            unpack: true,
+            is_unpack_named: false,
+            name: None,
+            held_name: None,
+        }
+    }
 }
 
 impl<'a> ScanOptions<'a> {
@@ -160,13 +182,26 @@ impl<'a> ScanOptions<'a> {
     }
 
     /// Sets [`unpack`](#structfield.unpack).
+    ///
+    /// With true, each record also comes without its compression, and so does each message of a
+    /// pack that has fewer bytes than messages. Version 0.6 can have stored such a pack. Its
+    /// messages share one physical offset, so a scan that continues there repeats them.
     pub fn unpack(self, unpack: bool) -> Self {
-        Self { unpack, ..self }
+        Self { unpack, is_unpack_named: true, ..self }
     }
 
+    pub(super) fn unpacked(&self) -> Unpack {
+        match (self.unpack, self.is_unpack_named) {
+            (false, _) => Unpack::Nothing,
+            (true, false) => Unpack::Packs,
+            (true, true) => Unpack::All,
+        }
+    }
+
+    /// For a scan of the records as they are stored.
     #[doc(hidden)]
     pub fn all_records(self) -> Self {
-        Self { all_records: true, ..self }
+        Self { all_records: true, unpack: false, ..self }
     }
 
     /// Sets [`name`](#structfield.name).

@@ -1,19 +1,25 @@
 //! Compressed messages and packs. `scans/model.rs` has them with all options of a scan.
 
 use super::scene::Scene;
+use crate::append::{Finish, Limits};
+use crate::files::codec::content::compressed;
 use crate::{
     Compression, EncodedBatch, Filter, FirstMessage, FlushMode, Log, Message, MessageView,
-    PROPERTY_PACK, QueueOffset, ScanOptions, Sink, Status, encode_batch,
+    PROPERTY_PACK, PhysicalOffset, QueueOffset, ScanOptions, Sink, Status, encode_batch,
 };
 
 const METHODS: [(Compression, i32); 2] = [(Compression::Lz4, 0x101), (Compression::Zstd, 0x201)];
+
+fn at(offset: u64) -> PhysicalOffset {
+    PhysicalOffset::new(offset)
+}
 
 fn pears() -> Vec<u8> {
     b"20 pears, ".repeat(50)
 }
 
 fn stored(log: &Log) -> Vec<MessageView> {
-    log.scan(log.min_offset()).unwrap().map(Result::unwrap).collect()
+    unpacked(log, &ScanOptions::new().unpack(false))
 }
 
 fn unpacking() -> ScanOptions<'static> {
@@ -64,7 +70,7 @@ fn a_body_that_does_not_shrink_is_stored_as_it_is() {
     for (compression, _) in METHODS {
         log.append(&Message::new("t", b"1 fig").compression(compression)).unwrap();
     }
-    let frames = crate::files::codec::content::compressed(&body, 0x201).unwrap().repeat(20);
+    let frames = compressed(&body, 0x201).unwrap().repeat(20);
     let compressed = Message { sys_flag: 0x201, ..Message::new("t", &frames) };
     log.append(&compressed.compression(Compression::Lz4)).unwrap();
     let flag_and_size = |it: &MessageView| (it.record().sys_flag(), it.record().body().len());
@@ -106,26 +112,105 @@ fn the_messages_of_a_pack_have_their_own_fields_and_those_of_the_pack() {
     assert_eq!(pack.content().unwrap()[4..12], [0; 8]);
     assert_eq!(pack.content().unwrap()[12..], batch.items[12..]);
     let messages = pack.unpack().unwrap();
-    let scanned = unpacked(&log, &unpacking().from_offset(placed.physical_offset));
+    let scanned = unpacked(&log, &ScanOptions::new().from_offset(placed.physical_offset));
     assert!(messages.iter().map(MessageView::bytes).eq(scanned.iter().map(MessageView::bytes)));
     for message in &messages {
         assert_eq!((message.body(), &*message.topic()), (&*body, &*long_topic));
         assert_eq!(message.property("a").unwrap(), "b");
-        assert_eq!(message.property(PROPERTY_PACK), None);
+        assert!(message.properties().all(|(name, _)| !name.starts_with(PROPERTY_PACK.as_bytes())));
         assert_eq!(Some(message.born_host()), born_host);
         assert_eq!(message.queue_offset(), placed.queue_offset);
-        assert_eq!(message.offset_message_id(), placed.offset_message_id());
         assert_eq!(message.prepared_transaction_offset(), 0);
         assert_eq!(crate::CopiedRecord::new(message.bytes()).unwrap().record().body(), body);
         assert_eq!(message.unpack().unwrap()[0].bytes(), message.bytes());
     }
     assert_eq!((messages[1].flag(), messages[1].tag().unwrap()), (7, "paid".into()));
     assert_eq!(messages[2].property("colour").unwrap(), "green");
+    let [first, second, third] = [0, 1, 2].map(|index| at(placed.physical_offset.get() + index));
+    assert!(messages.iter().map(MessageView::physical_offset).eq([first, second, third]));
     let ends: Vec<_> = messages.iter().map(MessageView::end_offset).collect();
-    assert_eq!(ends, [placed.physical_offset, placed.physical_offset, placed.end_offset()]);
+    assert_eq!(ends, [second, third, placed.end_offset()]);
 
     let paid = unpacked(&log, &unpacking().filter(Filter::tags("paid").unwrap()));
-    assert_eq!(paid.iter().map(MessageView::end_offset).collect::<Vec<_>>(), [placed.end_offset()]);
+    assert_eq!(paid.iter().map(MessageView::end_offset).collect::<Vec<_>>(), [third]);
+}
+
+#[test]
+fn an_offset_that_names_no_message_fails() {
+    let scene = Scene::new(FlushMode::Async);
+    let log = scene.open().unwrap();
+    let batch = EncodedBatch { shared: Message::new("t", b""), items: &three_items(b"x") };
+    log.append_packed(&batch, Compression::None).unwrap();
+    let status = |options: ScanOptions<'_>| {
+        let mut scan = log.scan_with(&options)?;
+        let first = scan.next().transpose().map(drop);
+        assert!(first.is_ok() || Some(scan.offset()) == options.from_offset);
+        first
+    };
+    let status = |options| status(options).err().map(|error| error.status());
+    for options in
+        [ScanOptions::new(), ScanOptions::new().reverse(true), ScanOptions::new().name("n")]
+    {
+        assert_eq!(status(options.clone().from_offset(at(2))), None);
+        let refused = [
+            options.clone().from_offset(at(3)),
+            options.clone().topic("u").from_offset(at(3)),
+            options.unpack(false).from_offset(at(2)),
+        ];
+        assert_eq!(refused.map(status), [Some(Status::NotARecord); 3]);
+    }
+    assert_eq!(log.read_at(at(1)).unwrap().flag(), 7);
+    assert_eq!(log.read_at(at(3)).unwrap_err().status(), Status::NotARecord);
+    assert_eq!(log.read_log(at(1), 1, 1).unwrap_err().status(), Status::NotARecord);
+}
+
+#[test]
+fn a_pack_with_fewer_bytes_than_messages_comes_whole_unless_the_option_is_named() {
+    let scene = Scene::new(FlushMode::Async);
+    let log = scene.open().unwrap();
+    let items = encode_batch(&[Message::new("t", b"x"); 2000]).unwrap();
+    let body = compressed(&items, 0x201).unwrap();
+    let pack = Message { sys_flag: 0x201, ..Message::new("t", &body) };
+    let placed = log.append_internal(Limits::None, Finish::Commit, |records| {
+        records.write_message(&pack.properties(&[(PROPERTY_PACK, "1")]), "t", 0)
+    });
+    let end = placed.unwrap().end_offset();
+    assert!(end.get() < 2000);
+    for reverse in [false, true] {
+        let whole = unpacked(&log, &ScanOptions::new().reverse(reverse));
+        assert!(whole.iter().map(MessageView::bytes).eq([log.read_at(at(0)).unwrap().bytes()]));
+        assert_eq!((whole[0].end_offset(), whole[0].unpack().unwrap().len()), (end, 2000));
+
+        let mut scan = log.scan_with(&unpacking().reverse(reverse)).unwrap();
+        let before = scan.offset();
+        let mut ends = Vec::new();
+        while let Some(message) = scan.next().transpose().unwrap() {
+            assert_eq!(message.physical_offset(), at(0));
+            ends.push(message.end_offset());
+            assert_eq!(scan.offset() == before, ends.len() < 2000);
+        }
+        assert_eq!(ends.remove(if reverse { 0 } else { 1999 }), end);
+        assert_eq!(ends, [at(0); 1999]);
+    }
+    assert_eq!(log.read_at(at(1)).unwrap_err().status(), Status::NotARecord);
+}
+
+#[test]
+fn a_message_keeps_neither_its_pack_nor_the_keys_that_it_replaces() {
+    let scene = Scene::new(FlushMode::Async);
+    let log = scene.open().unwrap();
+    let names: Vec<_> = (0..1000).map(|number| format!("s-{number}")).collect();
+    let keys: Vec<_> = names.iter().map(String::as_str).collect();
+    let messages: Vec<_> = keys.chunks(1).map(|key| Message::new("t", b"21.5").keys(key)).collect();
+    let shared = Message::new("t", b"").keys(&keys);
+    let batch = EncodedBatch { shared, items: &encode_batch(&messages).unwrap() };
+    log.append_packed(&batch, Compression::Zstd).unwrap();
+    let ways = [unpacked(&log, &ScanOptions::new()), stored(&log)[0].unpack().unwrap()];
+    for (message, key) in ways.iter().flatten().zip(keys.iter().cycle()) {
+        assert_eq!(message.keys(), [*key]);
+        assert!(message.size_bytes() < 150 && message.mapping().1 <= 4096);
+    }
+    assert_eq!(ways.map(|messages| messages.len()), [1000; 2]);
 }
 
 #[test]

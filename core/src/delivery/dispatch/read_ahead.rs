@@ -7,7 +7,9 @@ use cairnlog_log::internals::{LogItem, Records};
 use super::batch::{DispatchBatch, SeenQueues};
 use super::{DispatchParts, Dispatcher};
 use crate::files::codec::light_queue::light_positions;
-use crate::files::codec::properties::{PROPERTY_KEYS, PROPERTY_TAGS, PROPERTY_UNIQUE_KEY};
+use crate::files::codec::properties::{
+    PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_PACK, PROPERTY_TAGS, PROPERTY_UNIQUE_KEY,
+};
 use crate::files::codec::record::{CrcCheck, sys_flag};
 use crate::files::codec::{MAX_INDEX, PropertyIter, QueueKind, RecordView, continue_java_hash};
 use crate::indexes::consume_queue::Unit;
@@ -135,6 +137,8 @@ struct DispatchedProperties<'a> {
     tag: Option<&'a [u8]>,
     keys: Option<&'a [u8]>,
     unique_key: Option<&'a [u8]>,
+    /// Whether a property shows that the record can be a pack or an inner batch.
+    may_be_pack: bool,
 }
 
 impl<'a> DispatchedProperties<'a> {
@@ -149,6 +153,8 @@ impl<'a> DispatchedProperties<'a> {
                 found.keys = Some(value);
             } else if name == PROPERTY_UNIQUE_KEY.as_bytes() {
                 found.unique_key = Some(value);
+            } else if name == PROPERTY_PACK.as_bytes() || name == PROPERTY_INNER_NUM.as_bytes() {
+                found.may_be_pack = true;
             }
         }
         found
@@ -166,7 +172,7 @@ impl<'a> DispatchedProperties<'a> {
     }
 
     fn add_keys(&self, topic: &[u8], record: &RecordView<'a>, into: &mut Vec<Keyed>) {
-        let has_keys = self.keys.is_some() || self.unique_key.is_some();
+        let has_keys = self.keys.is_some() || self.unique_key.is_some() || self.may_be_pack;
         let transaction = record.sys_flag() & sys_flag::TRANSACTION_TYPE;
         if !has_keys || transaction == sys_flag::TRANSACTION_ROLLBACK {
             return;
@@ -179,6 +185,11 @@ impl<'a> DispatchedProperties<'a> {
             store_timestamp_ms: record.store_timestamp_ms(),
         };
         indexed.keyed(into);
+        if self.may_be_pack {
+            record.for_each_packed_key(&mut |key| {
+                IndexRecord { unique_key: Some(key), keys: &[], ..indexed }.keyed(into);
+            });
+        }
     }
 }
 

@@ -40,7 +40,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::{Deletions, KnownEnds, LogFollower, layout_at};
+use cairnlog_log::internals::{Deletions, KnownEnds, LogFollower, later_packed_at, layout_at};
 
 use gap::QueueGaps;
 use tail_keys::TailKeys;
@@ -746,7 +746,10 @@ impl Reading {
         let Some((_, offset)) = decode_offset_message_id(id) else {
             return Ok(None);
         };
-        let message = self.message_at(offset.get())?;
+        let message = match self.message_at(offset.get())? {
+            Some(stored) => Some(stored.first_message()?),
+            None => later_packed_at(&self.log, offset)?,
+        };
         Ok(message.filter(|message| {
             message.offset_message_id().eq_ignore_ascii_case(id)
                 && !self.deletions.now().has_record(&message.record())

@@ -41,7 +41,8 @@ impl Shared {
     /// committed there, and whether any transaction was ended there.
     fn find_end(&self, half: PhysicalOffset, since: u64) -> Result<(Option<AppendResult>, bool)> {
         // Each check appends the half message again, and a commit names the newest copy.
-        let began_at = |half| Some(beginning(&self.view.reader.read_at(half).ok()?.record()));
+        let began_at =
+            |half| Some(beginning(&self.view.reader.read_record_at(half).ok()?.record()));
         let own = began_at(half).unwrap_or(half.get());
         let is_commit = |record: &RecordView<'_>| {
             let named =

@@ -156,7 +156,7 @@ impl LogView {
             (message.queue_offset(), message.store_timestamp_ms())
                 == (appended.queue_offset, appended.store_timestamp_ms)
         };
-        self.reader.read_at(appended.physical_offset).is_ok_and(is_same)
+        self.reader.read_record_at(appended.physical_offset).is_ok_and(is_same)
             // Retention removes only what was durable.
             || appended.physical_offset < self.reader.min_offset()
     }
@@ -165,14 +165,14 @@ impl LogView {
     pub(crate) fn read_named(&self, offset: PhysicalOffset) -> Result<MessageView> {
         // The engine need not look for the end of the log.
         let local =
-            self.election.service().map(|service| service.engine.readable().read_at(offset));
+            self.election.service().map(|service| service.engine.readable().read_record_at(offset));
         local.and_then(Result::ok).map_or_else(
             || {
                 if offset.get() >= self.reader.log.committed().get() {
                     self.advance_to_record(offset);
                     self.reader.wait_readable(offset, RECORD_IS_SEEN_AFTER)?;
                 }
-                self.reader.read_at(offset)
+                self.reader.read_record_at(offset)
             },
             Ok,
         )

@@ -372,7 +372,7 @@ impl ClientMembers {
         let mut deleted = Vec::new();
         for (receipt, reason) in &failed {
             // A retry is a copy of the message.
-            let message = match self.engine.readable().read_at(member.record_of(receipt)) {
+            let message = match self.engine.readable().read_record_at(member.record_of(receipt)) {
                 // Retention can have deleted the record of an attempt that is over.
                 Err(_) if !member.holds(receipt) => continue,
                 Err(error) if error.status() == Status::OffsetOutOfRange => {

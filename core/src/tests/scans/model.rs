@@ -31,6 +31,7 @@ struct Listed {
     topic: String,
     queue_id: i32,
     tag: Option<String>,
+    tag_of_pack: Option<String>,
     keys: Vec<String>,
     stored_ms: i64,
 }
@@ -44,6 +45,7 @@ impl Listed {
             topic: message.topic().into_owned(),
             queue_id: message.queue_id(),
             tag: message.tag().map(Into::into),
+            tag_of_pack: None,
             keys: message.keys().into_iter().chain(unique_key).map(Into::into).collect(),
             stored_ms: message.store_timestamp_ms(),
         }
@@ -55,7 +57,10 @@ impl Listed {
         let (low, high) = if options.reverse { (high, low) } else { (low, high) };
         options.topic.map_or(!is_store_topic(&self.topic), |topic| topic == self.topic)
             && options.queue_id.is_none_or(|queue_id| queue_id == self.queue_id)
-            && options.filter.as_ref().is_none_or(|tag| Some(tag.to_string()) == self.tag)
+            && options
+                .filter
+                .as_ref()
+                .is_none_or(|tag| [&self.tag, &self.tag_of_pack].contains(&&Some(tag.to_string())))
             && options.key.is_none_or(|key| self.keys.iter().any(|own| own == key))
             && options.from_time.is_none_or(|time| time <= self.stored_ms)
             && options.until_time.is_none_or(|time| self.stored_ms <= time)
@@ -124,11 +129,16 @@ impl World {
         self.stored.clear();
         self.unpacked.clear();
         for message in store.scan_records(store.min_offset()).unwrap().map(Result::unwrap) {
-            let stored = Listed::of(&message);
-            for mut inner in message.unpack().unwrap().iter().map(Listed::of) {
-                inner.keys.extend_from_slice(&stored.keys);
-                self.unpacked.push(inner);
+            let mut stored = Listed::of(&message);
+            let mut messages: Vec<_> = message.unpack().unwrap().iter().map(Listed::of).collect();
+            // The second message of a pack has one key, and the first has those of the pack.
+            if let [_, second] = &mut messages[..] {
+                let own_key = second.keys[0].clone();
+                second.keys.extend_from_slice(&stored.keys);
+                stored.keys.push(own_key);
+                second.tag_of_pack.clone_from(&stored.tag);
             }
+            self.unpacked.extend(messages);
             self.stored.push(stored);
         }
     }
@@ -149,7 +159,8 @@ impl World {
             limits.sort_by_key(|listed| listed.offset);
             let tag = Filter::tags(TAGS[self.random.below(3) as usize]).unwrap();
             let mut has = |one_in| self.random.below(one_in) == 0;
-            let mut options = ScanOptions::new().reverse(has(2)).unpack(has(5));
+            let mut options = ScanOptions::new().reverse(has(2));
+            options.unpack = !has(3);
             options.key = has(3).then_some(&key);
             let topic = if has(3) { &other_topic } else { topic };
             options.topic = (options.key.is_none() || !has(3)).then_some(topic);
@@ -159,8 +170,7 @@ impl World {
             options.until_time = has(6).then_some(limits[1].stored_ms);
             options.from_offset = has(5).then_some(limits[usize::from(options.reverse)].offset);
             options.until = has(5).then_some(limits[usize::from(!options.reverse)].offset);
-            // A page that ends inside a pack is repeated.
-            let page_size = if options.unpack || has(2) { usize::MAX } else { 20 };
+            let page_size = if has(2) { usize::MAX } else { 20 };
             let list = if options.unpack { &self.unpacked } else { &self.stored };
             let wanted = list.iter().filter(|listed| listed.is_wanted(&options));
             let mut expected: Vec<_> = wanted.map(|listed| (listed.offset, listed.flag)).collect();

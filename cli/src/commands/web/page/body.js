@@ -79,14 +79,20 @@ export function bodyCard(answer) {
     return contentCard("Body", { "Compressed bytes": () => hex(stored) }, size, error);
   }
   const content = decompressed == null ? stored : decoded(decompressed);
-  const formats = formatsOf(content);
+  const { is_pack: isPack, packed_messages: count } = answer;
+  const pack = count === 1 ? "a pack of 1 message" : `a pack of ${count} messages`;
+  /** @type {Formats} */
+  const formats = isPack ? { Bytes: () => hex(content) } : formatsOf(content);
   if (decompressed != null) formats["Compressed bytes"] = () => hex(stored);
   const size = isCut
     ? `${bytes(stored.length)}, compressed`
     : `${bytes(content.length)}${decompressed == null ? "" : ", decompressed"}`;
   const isTruncated = isCut || content.length > SHOWN_BYTES;
-  const remark = "The body is truncated. `cairnlog query` prints all of it.";
-  return contentCard("Body", formats, size, isTruncated ? remark : undefined);
+  const remarks = [
+    isTruncated && "The body is truncated. `cairnlog query` prints all of it.",
+    count && (isPack ? `This is ${pack}.` : `This message is in ${pack}, which is one job.`),
+  ];
+  return contentCard("Body", formats, size, remarks.filter(Boolean).join(" "));
 }
 
 /** @param {Json} result */

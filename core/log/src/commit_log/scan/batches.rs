@@ -75,8 +75,9 @@ enum Outcome {
 
 impl Scan {
     /// Passes the next messages to a sink, until the sink is full or the records from the first
-    /// message on have `window_bytes`. A window never ends inside a pack. A read also ends after a
-    /// large pack, so that the caller holds only one of these at a time.
+    /// message on have `window_bytes`. A window ends only where an offset names the place of the
+    /// scan. A read also ends after a large pack, so that the caller holds only one of these at a
+    /// time.
     ///
     /// This is not generic, so that the checks of a record are compiled into its loop.
     ///
@@ -96,7 +97,7 @@ impl Scan {
             }
             Sink::Views { views, max } => (views, max),
         };
-        if self.is_after_large_pack() {
+        if self.unpacking.is_after_large_pack() {
             // This frees the last pack before the next one is unpacked.
             views.clear();
         }
@@ -121,14 +122,15 @@ impl Scan {
     #[must_use]
     pub fn offset_before(&self, message: &MessageView) -> PhysicalOffset {
         let record = message.record();
-        if self.is_reverse() { record.stored_end() } else { record.physical_offset() }
+        if self.is_reverse() { record.reverse_start() } else { record.physical_offset() }
     }
 
-    /// Moves back before the last message of a read, so that the next read returns it again. The
-    /// scan must not unpack.
+    /// Moves back before the last message of a read, so that the next read returns it again.
     #[doc(hidden)]
     pub fn put_back(&mut self, message: &MessageView) {
-        debug_assert!(self.unpacking.is_none());
+        if message.record().is_unpacked() {
+            return self.unpacking.put_back(self.reverse.is_some());
+        }
         self.cursor.move_to(self.offset_before(message).get());
         if let Some(reverse) = &mut self.reverse {
             reverse.put_back(message);
@@ -136,19 +138,16 @@ impl Scan {
     }
 
     /// Releases the log file of the scan until its next read. So an idle scan keeps no disk space
-    /// of a removed file. Returns false if it cannot, because it has not finished a pack.
+    /// of a removed file. Returns false if it cannot, or if its offset does not name its place.
     #[doc(hidden)]
     #[must_use]
     pub fn unpin(&mut self) -> bool {
-        if self.unpacking.as_ref().is_some_and(|unpacking| unpacking.before_pack().is_some()) {
+        if self.unpacking.is_between_offsets() || !self.unpacking.unpin() {
             return false;
         }
         self.cursor.move_to(self.cursor.position);
         if let Some(reverse) = &mut self.reverse {
             reverse.unpin();
-        }
-        if let Some(unpacking) = &mut self.unpacking {
-            unpacking.unpin();
         }
         true
     }
@@ -202,6 +201,7 @@ impl Scan {
         take: &mut impl FnMut(usize, BorrowedMessage<'_>) -> bool,
     ) -> Result<Filled> {
         self.look_for_deletions();
+        self.unpacking.forget_large_pack();
         let hidden = self.hidden.clone();
         let wanted = self.wanted.clone();
         let mut bytes_left = if has_first { window_bytes } else { SEARCH_BYTES };
@@ -215,15 +215,13 @@ impl Scan {
                     if hidden.may_have(layout) && hidden.has(&message.record())
                         || wanted.as_ref().is_some_and(|Wanted(is_wanted)| !is_wanted(&record))
                     {
-                        // An unwanted pack shows only one message, and costs as much as all.
-                        let stored_bytes =
-                            record.stored_end().get() - record.physical_offset().get();
-                        return (Outcome::Unwanted, stored_bytes as usize);
+                        return (Outcome::Unwanted, layout.size as usize);
                     }
                     let outcome =
                         if take(count, message) { Outcome::Taken } else { Outcome::TakenAsLast };
                     (outcome, layout.size as usize)
                 },
+                |content_bytes| Some((Outcome::Unwanted, content_bytes)),
             );
             let (outcome, size_bytes) = match step {
                 Some(Ok(passed)) => passed,
@@ -248,7 +246,8 @@ impl Scan {
                 }
             }
             bytes_left = bytes_left.saturating_sub(size_bytes);
-            if bytes_left == 0 && !self.is_inside_pack() || self.is_after_large_pack() && has_first
+            if bytes_left == 0 && !self.unpacking.is_between_offsets()
+                || self.unpacking.is_after_large_pack() && has_first
             {
                 break;
             }

@@ -3,7 +3,8 @@
 //! `batches.rs` gives many messages at once to the bindings. `hidden.rs` says which records are no
 //! messages. `syncs.rs` asks for syncs, and `commit.rs` saves the position under a name.
 //!
-//! The position of a scan is a *border*: an offset at which a record begins or ends, or a file.
+//! The position of its cursor is a *border*: an offset at which a record begins or ends, or a file.
+//! The offset of the scan can also be that of a message inside a pack.
 
 mod batches;
 mod commit;
@@ -29,7 +30,8 @@ pub(crate) use self::locator::LEAST_CREDIT_BYTES;
 pub use self::locator::{Direction, Locator};
 use self::reverse::Reverse;
 pub(crate) use self::reverse::open_reverse;
-use self::unpacking::Unpacking;
+pub(crate) use self::unpacking::{SelectPacked, Unpack};
+use self::unpacking::{Step, Unpacking};
 use super::lookup::not_a_record;
 use super::message_view::MessageView;
 use super::presence::check_none_lost;
@@ -135,8 +137,7 @@ pub struct Scan {
     queue: Arc<MappedFileQueue>,
     cursor: Cursor,
     /// The scan may return each record that begins before this offset, without a look at `until`,
-    /// the follower, the locators or its progress. It stays 0 in a reverse scan, and in one that
-    /// unpacks.
+    /// the follower, the locators or its progress. It is 0 in a reverse scan, and inside a pack.
     allowed_to: u64,
     progress: Progress,
     /// The scan ends here for good.
@@ -155,7 +156,7 @@ pub struct Scan {
     deletions: Option<Arc<dyn Deletions>>,
     jumps: Option<Box<Jumps>>,
     reverse: Option<Box<Reverse>>,
-    unpacking: Option<Box<Unpacking>>,
+    unpacking: Unpacking,
     /// Counts the damage that the scan skips. `None` if damage is an error.
     skipping: Option<Arc<ScanContext>>,
     skipped: Vec<Range<PhysicalOffset>>,
@@ -229,7 +230,7 @@ impl Scan {
             deletions: None,
             jumps: None,
             reverse: None,
-            unpacking: None,
+            unpacking: Unpacking::default(),
             skipping: None,
             skipped: Vec::new(),
             damage: None,
@@ -248,14 +249,17 @@ impl Scan {
         &self.queue
     }
 
-    /// Makes the scan leave out the records for which this returns false.
+    /// Makes the scan leave out the stored records for which `is_wanted` returns false, and the
+    /// messages of packs that are not selected.
     pub(crate) fn where_record(
         mut self,
+        packed: Arc<dyn SelectPacked>,
         is_wanted: impl Fn(&RecordView<'_>) -> bool + Send + Sync + 'static,
     ) -> Self {
+        self.unpacking.selections.push(packed);
         let wanted_bytes = Arc::clone(&self.jumps.get_or_insert_default().wanted_bytes);
         self.wanted = Some(Wanted::narrowing(self.wanted.take(), move |record| {
-            let is_wanted = is_wanted(record);
+            let is_wanted = record.is_unpacked() || is_wanted(record);
             if is_wanted {
                 let before = wanted_bytes.load(Ordering::Relaxed);
                 wanted_bytes.store(before + u64::from(record.size_bytes()), Ordering::Relaxed);
@@ -285,8 +289,7 @@ impl Scan {
     /// begins there returns the rest.
     #[must_use]
     pub fn offset(&self) -> PhysicalOffset {
-        let before_pack = self.unpacking.as_ref().and_then(|unpacking| unpacking.before_pack());
-        PhysicalOffset::new(before_pack.unwrap_or(self.cursor.position))
+        PhysicalOffset::new(self.unpacking.offset(self.cursor.position, self.is_reverse()))
     }
 
     /// Whether the scan has passed its `until` or its `until_time`, so that no wait can give it
@@ -381,24 +384,30 @@ impl Scan {
     }
 
     fn step(&mut self) -> Option<Result<MessageView>> {
-        self.step_with(MessageView::holding)
+        self.step_with(MessageView::holding, |_| None)
     }
 
-    /// Moves past the next record, and gives it to `take`. Returns damage as an error, also if the
+    /// Moves past the next message, and gives it to `take`. Returns damage as an error, also if the
     /// scan skips it.
+    ///
+    /// `pass` gets the size of each pack that was unpacked in vain. It can end the step.
     #[inline(always)]
     pub(super) fn step_with<R>(
         &mut self,
         mut take: impl FnMut(&Pin, RecordLayout) -> R,
+        pass: impl Fn(usize) -> Option<R>,
     ) -> Option<Result<R>> {
         loop {
             // This is the only check that the options cost for each record.
             if self.cursor.position >= self.allowed_to {
-                if self.is_reverse() || self.unpacking.is_some() {
-                    let unpacks = self.unpacking.is_some();
-                    let found = if unpacks { self.step_unpacked() } else { self.step_back() };
-                    let found = found.transpose()?;
-                    return Some(found.map(|(pin, layout)| take(pin, layout)));
+                if self.unpacking.is_in_pack() || self.is_reverse() {
+                    let taken = match self.step_slowly().transpose()? {
+                        Ok(Step::Message(pin, layout)) => Some(take(pin, layout)),
+                        Ok(Step::Passed(bytes)) => pass(bytes),
+                        Err(error) => return Some(Err(error)),
+                    };
+                    let Some(taken) = taken else { continue };
+                    return Some(Ok(taken));
                 }
                 match self.look_further() {
                     Ok(true) => continue,
@@ -406,10 +415,19 @@ impl Scan {
                     Err(error) => return Some(Err(error)),
                 }
             }
-            let queue = &self.queue;
-            let (pin, reason) = match self.cursor.read(|at| queue.pin(at), &mut take) {
+            let Self { queue, cursor, unpacking, hidden, .. } = self;
+            let read = cursor.read(
+                |at| queue.pin(at),
+                #[inline(always)]
+                |pin, layout| (!unpacking.takes(pin, layout, hidden)).then(|| take(pin, layout)),
+            );
+            let (pin, reason) = match read {
                 Some(Ok(message)) => {
                     self.on_boundary = true;
+                    let Some(message) = message else {
+                        self.enter_pack();
+                        continue;
+                    };
                     return Some(Ok(message));
                 }
                 Some(Err(other)) => *other,
@@ -419,7 +437,7 @@ impl Scan {
                     Err(error) => return Some(Err(error)),
                 },
             };
-            let at = self.offset();
+            let at = PhysicalOffset::new(self.cursor.position);
             return Some(Err(match reason {
                 NoRecord::Blank(_) => {
                     self.cursor.position = pin.file().end();
@@ -433,6 +451,21 @@ impl Scan {
                 NoRecord::Unreadable(error) => error,
             }));
         }
+    }
+
+    /// A step in a pack, or backwards. `None` at the end of the scan.
+    #[inline(never)]
+    fn step_slowly(&mut self) -> Result<Option<Step<'_>>> {
+        if !self.unpacking.is_in_pack() {
+            let Some(layout) = self.step_back()? else { return Ok(None) };
+            let pin = self.reverse.as_ref().and_then(|reverse| reverse.pin());
+            if !pin.is_some_and(|pin| self.unpacking.takes(pin, layout, &self.hidden)) {
+                let pin = self.reverse.as_ref().and_then(|reverse| reverse.pin());
+                return Ok(pin.map(|pin| Step::Message(pin, layout)));
+            }
+            self.enter_pack();
+        }
+        self.step_in_pack().map(Some)
     }
 
     /// Finds out how far the scan may read now. Returns false at its end.

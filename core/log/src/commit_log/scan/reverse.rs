@@ -48,9 +48,9 @@ pub(crate) fn open_reverse(
 }
 
 impl Scan {
-    /// Moves before the previous record, and returns it. `None` at the end of the scan.
-    #[inline(never)]
-    pub(super) fn step_back(&mut self) -> Result<Option<(&Pin, RecordLayout)>> {
+    /// Moves before the previous record, and [pins](Reverse::pin) it. `None` at the end of the scan.
+    #[inline]
+    pub(super) fn step_back(&mut self) -> Result<Option<RecordLayout>> {
         let (at, layout) = loop {
             if self.reverse.as_ref().is_some_and(|it| self.cursor.position <= it.allowed_from) {
                 self.look_further_back();
@@ -68,7 +68,7 @@ impl Scan {
         let Some(pin) = pin else { return Ok(None) };
         pin.seek(at);
         pin.check(layout.size as usize)?;
-        Ok(Some((pin, layout)))
+        Ok(Some(layout))
     }
 
     /// Moves to the previous part that can have a wanted record.
@@ -155,6 +155,12 @@ impl Scan {
 }
 
 impl Reverse {
+    /// Begins at the record of the last step.
+    #[inline]
+    pub(super) fn pin(&self) -> Option<&Pin> {
+        self.pin.as_ref()
+    }
+
     /// Makes the last message a part of the stretch again.
     pub(super) fn put_back(&mut self, message: &MessageView) {
         self.parts.push((message.physical_offset().get(), Part::Record(message.layout())));

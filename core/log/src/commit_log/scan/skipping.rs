@@ -55,7 +55,7 @@ impl Scan {
             self.cursor.move_to(if self.is_reverse() { self.until } else { lost.end });
             self.on_boundary = true;
             lost
-        } else if let Some(pack) = self.unpacking.as_mut().and_then(|unpacking| unpacking.skip()) {
+        } else if let Some(pack) = self.unpacking.skip() {
             pack
         } else if self.is_reverse() {
             self.skip_backwards()

@@ -1,176 +1,300 @@
-//! Lets a scan return the messages of a [pack](crate::files::codec::pack) one by one.
+//! Lets a scan return the messages of a [pack](crate::files::codec::unpack) one by one.
 //!
-//! The cursor moves over stored records as in any scan. While a pack has messages left, the scan's
-//! offset is the border from which the cursor has come.
+//! The cursor moves over stored records as in any scan. When it has passed a pack, the scan returns
+//! the messages of that pack before it moves on. It builds their records a chunk at a time.
 
+use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
 
-use super::{Scan, Wanted};
+use super::Scan;
+use super::hidden::Hidden;
+use crate::commit_log::lookup::{no_record_begins, pack_around};
 use crate::commit_log::message_view::view;
 use crate::files::codec::RecordView;
-use crate::files::codec::pack::{Unpacked, is_packed, unpack};
 use crate::files::codec::record::RecordLayout;
+use crate::files::codec::unpack::Pack;
 use crate::files::mapped::Pin;
 use crate::runtime::error::{Error, Result};
+use crate::types::offset::PhysicalOffset;
 
 /// After a pack of this size, a call that reads ahead ends. So it holds one such pack at a time.
 const LARGE_PACK_BYTES: usize = 64 << 10;
-const MAX_KEPT_BUFFER_BYTES: usize = 1 << 20;
+/// The memory of a larger pack is not kept for the next one.
+const MAX_KEPT_BYTES: usize = 1 << 20;
 
-/// The state of a scan that unpacks.
+/// Which records a scan unpacks.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Unpack {
+    #[default]
+    Nothing,
+    /// Packs and inner batches, if each of their messages gets its own physical offset.
+    Packs,
+    /// Also all other packs, and compressed messages.
+    All,
+}
+
+/// Decides which messages of a pack a scan returns.
+pub(crate) trait SelectPacked: std::fmt::Debug + Send + Sync {
+    /// False if no message of a stored record is wanted.
+    fn is_worth_unpacking(&self, stored: &RecordView<'_>) -> bool;
+
+    /// Leaves selected the wanted messages of a record that is worth it.
+    fn select_in(&self, stored: &RecordView<'_>, pack: &mut Pack);
+}
+
+/// What a scan knows about packs.
 #[derive(Debug, Default)]
 pub(super) struct Unpacking {
-    /// The scan's `allowed_to` for the stored records.
-    allowed_to: u64,
-    /// Decides which stored records are worth unpacking. `None` for all.
-    worth: Option<Wanted>,
-    /// The last stored record, or the messages of the last pack.
-    pin: Option<Pin>,
-    /// The pack that is at the pin, if it could not be unpacked.
-    failed: Option<RecordLayout>,
-    /// Where the remaining messages begin in the pin. The next one is the last.
-    rest: Vec<(usize, RecordLayout)>,
-    /// The position of the scan before the last pack.
-    before_pack: u64,
+    mode: Unpack,
+    pub(super) selections: Vec<Arc<dyn SelectPacked>>,
+    /// If the scan begins inside a pack: the border before that pack, and the scan's offset.
+    start_inside: Option<(u64, u64)>,
+    /// If a reverse scan ends inside a pack, its `until`. Else 0.
+    until_inside: u64,
+    /// The stored record that the cursor has passed, until it is taken apart.
+    passed: Option<(Pin, RecordLayout)>,
+    /// The offset of the scan before that record.
+    before: u64,
+    /// The indexes of the selected messages that the scan has not returned.
+    rest: Range<usize>,
     is_large: bool,
-    /// For the content of a pack. A new one for each pack would cost page faults.
-    buffer: Vec<u8>,
+    last: Option<Box<LastPack>>,
+}
+
+/// The last pack that was taken apart.
+#[derive(Debug, Default)]
+struct LastPack {
+    pack: Pack,
+    /// The records that were built last, or the stored one if it stays whole.
+    pin: Option<Pin>,
+    /// Where the next messages begin in the pin.
+    built: VecDeque<(usize, RecordLayout)>,
+}
+
+/// The result of a step in a pack.
+pub(super) enum Step<'a> {
+    Message(&'a Pin, RecordLayout),
+    /// The pack has no wanted message. Its content has so many bytes.
+    Passed(usize),
 }
 
 impl Unpacking {
-    /// The offset of the scan, if it has not finished a pack.
-    pub(super) fn before_pack(&self) -> Option<u64> {
-        (self.failed.is_some() || !self.rest.is_empty()).then_some(self.before_pack)
+    /// Keeps a stored record if the scan's next steps must unpack it.
+    #[inline(always)]
+    pub(super) fn takes(&mut self, pin: &Pin, layout: RecordLayout, hidden: &Hidden) -> bool {
+        view(pin, layout).may_be_packed() && self.takes_if_packed(pin, layout, hidden)
     }
 
-    /// Releases the last record or pack, and the buffer.
-    pub(super) fn unpin(&mut self) {
-        self.pin = None;
-        self.buffer = Vec::new();
-    }
-
-    /// Gives up the pack that could not be unpacked, and returns its range.
-    pub(super) fn skip(&mut self) -> Option<Range<u64>> {
-        let layout = self.failed.take()?;
-        let pin = self.pin.take()?;
-        let record = view(&pin, layout);
-        Some(record.physical_offset().get()..record.stored_end().get())
-    }
-
-    /// Moves the pin to the next message. `None` at the end of the scan. `scan` must not unpack.
-    fn step(&mut self, scan: &mut Scan) -> Result<Option<RecordLayout>> {
-        if self.rest.is_empty() {
-            let layout = match self.failed {
-                Some(layout) => Some(layout),
-                None => self.step_to_record(scan)?,
-            };
-            match layout.filter(|layout| self.is_worth_unpacking(*layout, scan)) {
-                Some(layout) if self.unpack(layout, scan)? => {}
-                Some(layout) => return Ok(Some(layout)),
-                None => return Ok(layout),
-            }
-        }
-        let (Some((start, layout)), Some(pin)) = (self.rest.pop(), &mut self.pin) else {
-            return Ok(None);
-        };
-        pin.seek(start as u64);
-        Ok(Some(layout))
-    }
-
-    /// Moves the scan over the next stored record, and pins that.
-    fn step_to_record(&mut self, scan: &mut Scan) -> Result<Option<RecordLayout>> {
-        self.is_large = false;
-        let mut last_pin = self.pin.take();
-        scan.allowed_to = self.allowed_to;
-        let found = scan.step_with(|pin, layout| {
-            last_pin.get_or_insert_with(|| pin.clone()).move_to(pin);
-            self.pin = last_pin.take();
-            layout
-        });
-        self.allowed_to = std::mem::take(&mut scan.allowed_to);
-        found.transpose()
-    }
-
-    fn is_worth_unpacking(&self, layout: RecordLayout, scan: &Scan) -> bool {
-        self.pin.as_ref().map(|pin| view(pin, layout)).is_some_and(|record| {
-            self.worth.as_ref().is_none_or(|Wanted(is_worth)| is_worth(&record))
-                && is_packed(&record)
-                && !scan.hidden.has(&record)
-        })
-    }
-
-    /// Replaces the pinned record by its messages. Returns false for a single message whose body
-    /// cannot be decompressed. It stays as it is stored, so that it fails only its own `body`.
-    fn unpack(&mut self, layout: RecordLayout, scan: &Scan) -> Result<bool> {
-        let Some(pin) = &self.pin else { return Ok(true) };
+    #[inline(never)]
+    fn takes_if_packed(&mut self, pin: &Pin, layout: RecordLayout, hidden: &Hidden) -> bool {
         let stored = view(pin, layout);
-        let border = if scan.is_reverse() { stored.stored_end() } else { stored.physical_offset() };
-        self.before_pack = border.get();
-        self.failed = Some(layout);
-        let is_wanted = |record: &RecordView<'_>| {
-            scan.wanted.as_ref().is_none_or(|Wanted(is_wanted)| is_wanted(record))
+        let is_packed = match self.mode {
+            Unpack::Nothing => false,
+            Unpack::Packs => stored.is_readable_pack(),
+            Unpack::All => stored.is_compressed() || stored.is_pack(),
         };
-        let unpacked = unpack(&stored, &is_wanted, &mut self.buffer);
-        if self.buffer.capacity() > MAX_KEPT_BUFFER_BYTES {
-            self.buffer = Vec::new();
+        // Only its content shows whether the offset at which the scan begins names a message.
+        let is_start = self.start_within(&stored).is_some();
+        if !is_start && !(is_packed && self.is_worth_unpacking(&stored, hidden)) {
+            return false;
         }
-        // A page that was lost meanwhile is the true cause of a failure.
-        pin.check(layout.size as usize)?;
-        if unpacked.as_ref().is_err_and(Error::is_damage) && !stored.tagging().has_items() {
-            self.failed = None;
-            return Ok(false);
-        }
-        let Unpacked { bytes, mut records } =
-            unpacked.map_err(|error| error.at_path(pin.file().path()))?;
-        if !scan.is_reverse() {
-            records.reverse();
-        }
-        self.failed = None;
-        self.is_large = bytes.len() >= LARGE_PACK_BYTES;
-        self.rest = records;
-        self.pin = Some(Pin::of_bytes(bytes));
-        Ok(true)
-    }
-}
-
-impl Scan {
-    /// Makes a new scan unpack.
-    pub(crate) fn unpacking(self) -> Self {
-        Self { unpacking: Some(Box::default()), ..self }
+        self.passed = Some((pin.clone(), layout));
+        true
     }
 
-    /// If the scan unpacks, makes it leave alone the records for which this returns false.
-    pub(crate) fn unpacking_only(
-        mut self,
-        is_worth: impl Fn(&RecordView<'_>) -> bool + Send + Sync + 'static,
-    ) -> Self {
-        if let Some(unpacking) = &mut self.unpacking {
-            unpacking.worth = Some(Wanted::narrowing(unpacking.worth.take(), is_worth));
-        }
-        self
+    fn is_worth_unpacking(&self, stored: &RecordView<'_>, hidden: &Hidden) -> bool {
+        !hidden.has(stored) && self.selections.iter().all(|it| it.is_worth_unpacking(stored))
     }
 
-    pub(crate) fn unpacks(&self) -> bool {
-        self.unpacking.is_some()
+    /// The offset at which the scan begins, if that is inside a record.
+    fn start_within(&self, stored: &RecordView<'_>) -> Option<u64> {
+        let inside = stored.physical_offset().get()..stored.end_offset().get();
+        self.start_inside.map(|(_, offset)| offset).filter(|offset| inside.contains(offset))
     }
 
-    /// Whether the scan has returned a part of a pack, and has more of it.
-    pub(super) fn is_inside_pack(&self) -> bool {
-        self.unpacking.as_ref().is_some_and(|unpacking| !unpacking.rest.is_empty())
+    /// Whether the scan has passed a pack, and not finished it.
+    #[inline(always)]
+    pub(super) fn is_in_pack(&self) -> bool {
+        self.passed.is_some() || !self.rest.is_empty()
+    }
+
+    /// Whether no offset names the place of the scan, so that no other scan could continue there.
+    pub(super) fn is_between_offsets(&self) -> bool {
+        !self.rest.is_empty() && self.last.as_ref().is_some_and(|last| last.pack.shares_offset())
     }
 
     /// Whether the last message has finished a large pack.
     #[inline]
     pub(super) fn is_after_large_pack(&self) -> bool {
-        self.unpacking.as_ref().is_some_and(|it| it.is_large && it.rest.is_empty())
+        self.is_large && self.rest.is_empty()
     }
 
-    /// Moves past the next message, and returns it. `None` at the end of the scan.
+    /// Call this when the scan begins a read.
+    pub(super) fn forget_large_pack(&mut self) {
+        self.is_large &= !self.rest.is_empty();
+    }
+
+    /// The offset of a scan whose cursor is at a border.
+    #[inline]
+    pub(super) fn offset(&self, border: u64, is_reverse: bool) -> u64 {
+        let offset = match (&self.last, self.start_inside) {
+            _ if self.passed.is_some() => self.before,
+            (Some(last), _) if !self.rest.is_empty() && is_reverse => {
+                last.pack.range_of(self.rest.end - 1).end
+            }
+            (Some(last), _) if !self.rest.is_empty() => last.pack.range_of(self.rest.start).start,
+            (_, Some((before_pack, offset))) if before_pack == border => offset,
+            _ => border,
+        };
+        offset.max(self.until_inside)
+    }
+
+    /// Makes the next step return the last message of a pack again.
+    pub(super) fn put_back(&mut self, is_reverse: bool) {
+        if is_reverse {
+            self.rest.end += 1;
+        } else {
+            self.rest.start -= 1;
+        }
+        self.last.iter_mut().for_each(|last| last.built.clear());
+    }
+
+    /// Releases a finished pack. Returns false if the scan needs the file of one.
+    pub(super) fn unpin(&mut self) -> bool {
+        if self.rest.is_empty() {
+            self.last = None;
+        }
+        self.passed.is_none()
+    }
+
+    /// Gives up the pack that could not be unpacked, and returns its range.
+    pub(super) fn skip(&mut self) -> Option<Range<u64>> {
+        let (pin, layout) = self.passed.take()?;
+        let record = view(&pin, layout);
+        Some(record.physical_offset().get()..record.end_offset().get())
+    }
+}
+
+impl Scan {
+    /// Makes a new scan unpack. It can then begin and end inside a pack.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unpacking_packs(self) -> Self {
+        self.unpacking(Unpack::Packs)
+    }
+
+    pub(crate) fn unpacking(mut self, mode: Unpack) -> Self {
+        self.unpacking.mode = mode;
+        let from = self.cursor.position;
+        let is_reverse = self.is_reverse();
+        if mode == Unpack::Nothing || is_reverse && from == self.until {
+            return self;
+        }
+        if let Some(pack) = pack_around(&self.queue, from) {
+            let border = if is_reverse { pack.end_offset() } else { pack.physical_offset() };
+            self.unpacking.start_inside = Some((border.get(), from));
+            self.cursor.move_to(border.get());
+        }
+        if is_reverse && let Some(pack) = pack_around(&self.queue, self.until) {
+            self.unpacking.until_inside = self.until;
+            self.until = pack.physical_offset().get();
+        }
+        self
+    }
+
+    pub(crate) fn unpacks(&self) -> bool {
+        self.unpacking.mode != Unpack::Nothing
+    }
+
+    /// Whether the scan has begun a pack, and not finished it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_in_pack(&self) -> bool {
+        self.unpacking.is_in_pack()
+    }
+
+    /// Call this when [`Unpacking::takes`] has kept a record, and the cursor has passed it.
+    #[cold]
+    pub(super) fn enter_pack(&mut self) {
+        let Some((pin, layout)) = &self.unpacking.passed else { return };
+        let stored = view(pin, *layout);
+        let border = if self.is_reverse() { stored.end_offset() } else { stored.physical_offset() };
+        self.unpacking.before = self.unpacking.start_within(&stored).unwrap_or(border.get());
+        self.allowed_to = 0;
+    }
+
+    /// Moves past the next message of the pack that the scan [is in](Unpacking::is_in_pack).
     #[inline(never)]
-    pub(super) fn step_unpacked(&mut self) -> Result<Option<(&Pin, RecordLayout)>> {
-        let Some(mut unpacking) = self.unpacking.take() else { return Ok(None) };
-        let layout = unpacking.step(self);
-        let pin = self.unpacking.insert(unpacking).pin.as_ref();
-        Ok(pin.zip(layout?))
+    pub(super) fn step_in_pack(&mut self) -> Result<Step<'_>> {
+        let whole = if self.unpacking.passed.is_some() { self.take_apart()? } else { None };
+        let is_reverse = self.is_reverse();
+        let Unpacking { rest, last, .. } = &mut self.unpacking;
+        let LastPack { pack, pin, built } = &mut **last.get_or_insert_default();
+        if let Some((stored, layout)) = whole {
+            return Ok(Step::Message(pin.insert(stored), layout));
+        }
+        if built.is_empty() && rest.start < rest.end {
+            let chunk = if is_reverse {
+                pack.build_chunk(rest.clone().rev(), built)
+            } else {
+                pack.build_chunk(rest.clone(), built)
+            };
+            *pin = Some(Pin::of_bytes(chunk?));
+        }
+        let (Some((start, layout)), Some(pin)) = (built.pop_front(), pin) else {
+            return Ok(Step::Passed(pack.content_bytes()));
+        };
+        if is_reverse {
+            rest.end -= 1;
+        } else {
+            rest.start += 1;
+        }
+        pin.seek(start as u64);
+        Ok(Step::Message(pin, layout))
+    }
+
+    /// Selects the wanted messages of the record that the cursor has passed. Returns that record if
+    /// it stays whole.
+    fn take_apart(&mut self) -> Result<Option<(Pin, RecordLayout)>> {
+        let is_reverse = self.is_reverse();
+        let unpacking = &mut self.unpacking;
+        let Some((pin, layout)) = &unpacking.passed else { return Ok(None) };
+        let stored = view(pin, *layout);
+        let start = unpacking.start_within(&stored);
+        let is_wanted = start.is_none() || unpacking.is_worth_unpacking(&stored, &self.hidden);
+        unpacking.last.take_if(|last| last.pack.content_bytes() > MAX_KEPT_BYTES);
+        let pack = &mut unpacking.last.get_or_insert_default().pack;
+        let loaded = pack.load(&stored);
+        // A page that was lost meanwhile is the true cause of a failure.
+        pin.check(layout.size as usize)?;
+        if loaded.as_ref().is_err_and(Error::is_damage) && !stored.is_pack() {
+            // So a single message fails only its own `body`.
+            return Ok(unpacking.passed.take());
+        }
+        loaded.map_err(|error| error.at_path(pin.file().path()))?;
+        if let Some(start) = start.filter(|start| !pack.has_message_at(*start)) {
+            return Err(no_record_begins(pin, PhysicalOffset::new(start)));
+        }
+        let offsets = match start {
+            _ if !is_wanted => 0..0,
+            _ if is_reverse => unpacking.until_inside..start.unwrap_or(u64::MAX),
+            _ => start.unwrap_or(0)..self.until,
+        };
+        let stays_whole = pack.shares_offset() && unpacking.mode == Unpack::Packs;
+        if stays_whole && offsets.contains(&pack.range().start) {
+            return Ok(unpacking.passed.take());
+        }
+        if offsets.start > pack.range().start || offsets.end < pack.range().end {
+            pack.select_offsets(&offsets);
+        }
+        if !is_reverse && pack.has_message_at(self.until) {
+            self.cursor.move_to(self.until);
+        }
+        unpacking.selections.iter().for_each(|selection| selection.select_in(&stored, pack));
+        unpacking.rest = 0..pack.count();
+        unpacking.is_large = pack.content_bytes() >= LARGE_PACK_BYTES;
+        unpacking.passed = None;
+        Ok(None)
     }
 }

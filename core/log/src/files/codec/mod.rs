@@ -23,6 +23,7 @@ pub mod record;
 mod record_view;
 pub mod reserved;
 mod tagging;
+pub(crate) mod unpack;
 
 pub use content::content_of;
 pub use properties::PropertyIter;

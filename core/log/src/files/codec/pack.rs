@@ -1,36 +1,32 @@
 //! A *pack* is an ordinary message whose content is the [items of a batch](super::batch). A
-//! property marks it.
-//!
-//! To *unpack* a pack, an inner batch or a compressed message is to build a record in memory for
-//! each of its messages. So views and bindings read these like any others. Such a record has the
-//! physical offset of the stored one, and an `Origin` in place of its prepared transaction
-//! offset.
+//! property marks it, and another one tells whether its messages have keys. Reads
+//! [unpack](super::unpack) it.
+
+use std::borrow::Cow;
 
 use super::batch::{BatchItem, BatchItems, common_key};
 use super::compression::MAX_CONTENT_BYTES;
-use super::content::{content, content_in};
-use super::origin::Origin;
+use super::content::content;
 use super::properties::{
-    MAX_PROPERTIES_BYTES, NAME_VALUE_SEPARATOR, PACK_MARK, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM,
-    PROPERTY_PACK, PROPERTY_SEPARATOR, PropertyIter,
+    MAX_PROPERTIES_BYTES, PACK_MARK, PROPERTY_KEYS, PROPERTY_PACK, PROPERTY_PACK_KEYS,
+    PROPERTY_TAGS, PROPERTY_UNIQUE_KEY, PropertyIter, split_keys,
 };
-use super::record::{RecordLayout, at, masked_crc, sys_flag};
+use super::record::sys_flag;
 use super::{RecordView, java_hash};
+use crate::collections::Sort;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{Compression, EncodedBatch, Message};
 use crate::types::status::Status;
 
 /// The limit for all records of one pack. Each repeats the properties of the pack, so a small
 /// content could otherwise fill the memory.
-const MAX_UNPACKED_BYTES: usize = MAX_CONTENT_BYTES + MAX_CONTENT_BYTES / 2;
+pub(super) const MAX_UNPACKED_BYTES: usize = MAX_CONTENT_BYTES + MAX_CONTENT_BYTES / 2;
 /// What a new pack must leave of that limit for each message: its head and topic, and the
 /// properties that the store adds to a job.
 const SPARE_BYTES: usize = 1024;
-/// The bits of a system flag that describe the stored body.
-const BITS_OF_BODY: i32 = sys_flag::COMPRESSED
-    | sys_flag::COMPRESSION_METHOD
-    | sys_flag::NEED_UNWRAP
-    | sys_flag::INNER_BATCH;
+/// The values of [`PROPERTY_PACK_KEYS`].
+const WITHOUT_KEYS: &str = "0";
+const WITH_KEYS: &str = "1";
 
 impl EncodedBatch<'_> {
     /// Calls `append` with the message that is the pack of this batch.
@@ -89,9 +85,18 @@ pub(crate) fn check_unmarked(shared: &Message<'_>, item: &BatchItem<'_>) -> Resu
     Ok(())
 }
 
+/// What a new pack tells about its messages, so that a read need not unpack it.
+#[derive(Debug)]
+pub(crate) struct Summary<'a> {
+    /// The value of [`PROPERTY_PACK_KEYS`].
+    pub(crate) keys_mark: &'static str,
+    /// The tag that they all have.
+    pub(crate) tag: Option<&'a str>,
+}
+
 /// Fails if a scan could not unpack a new message that has the mark. `items` is its content, and
 /// `shared_bytes` the size of its encoded properties.
-pub(crate) fn check_pack(items: &[u8], shared_bytes: usize) -> Result<()> {
+pub(crate) fn check_pack(items: &[u8], shared_bytes: usize) -> Result<Summary<'_>> {
     let illegal = |why: &dyn std::fmt::Display| {
         Error::new(Status::BatchIllegal, format!("the pack is not valid: {why}"))
     };
@@ -99,6 +104,8 @@ pub(crate) fn check_pack(items: &[u8], shared_bytes: usize) -> Result<()> {
         return Err(Error::new(Status::BatchIllegal, "the pack has no messages"));
     }
     let mut unpacked_bytes = items.len();
+    let mut has_keys = false;
+    let mut tag = None;
     for (index, item) in BatchItems::new(items).enumerate() {
         let item = item.map_err(|error| illegal(&format_args!("message {index}: {error}")))?;
         if item.properties.len() + shared_bytes > MAX_PROPERTIES_BYTES {
@@ -106,185 +113,113 @@ pub(crate) fn check_pack(items: &[u8], shared_bytes: usize) -> Result<()> {
             return Err(Error::new(Status::BatchIllegal, what));
         }
         unpacked_bytes = unpacked_bytes.saturating_add(shared_bytes + SPARE_BYTES);
+        has_keys =
+            has_keys || !item.properties.is_empty() && keys_in(item.properties).next().is_some();
+        if index == 0 || tag.is_some() {
+            let own = PropertyIter::new(item.properties).find(PROPERTY_TAGS);
+            tag = own.filter(|_| index == 0 || own == tag);
+        }
     }
     if unpacked_bytes > MAX_UNPACKED_BYTES {
         let what = "the pack has too many messages to be unpacked in memory";
         return Err(Error::new(Status::BatchIllegal, what).advise("make several packs"));
     }
-    Ok(())
+    Ok(Summary {
+        keys_mark: if has_keys { WITH_KEYS } else { WITHOUT_KEYS },
+        tag: tag.and_then(|tag| str::from_utf8(tag).ok()),
+    })
 }
 
-/// The records of the messages in a stored record.
-#[derive(Debug)]
-pub(crate) struct Unpacked {
-    pub(crate) bytes: Vec<u8>,
-    /// Where each record begins in the bytes. There is at least one.
-    pub(crate) records: Vec<(usize, RecordLayout)>,
+/// The unique key and the other keys in encoded properties.
+pub(super) fn keys_in(encoded: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let value = |name| PropertyIter::new(encoded).find(name);
+    value(PROPERTY_UNIQUE_KEY).into_iter().chain(split_keys(value(PROPERTY_KEYS).unwrap_or(&[])))
 }
 
-/// Whether [`unpack`] changes anything.
-#[inline]
-pub(crate) fn is_packed(record: &RecordView<'_>) -> bool {
-    record.is_compressed() || record.tagging().has_items()
-}
-
-/// Unpacks a record. It leaves out the unwanted messages at both ends, so that the last wanted one
-/// ends the record. If none is wanted, one of them stays. `buffer` is for the content.
-pub(crate) fn unpack(
-    stored: &RecordView<'_>,
-    is_wanted: &dyn Fn(&RecordView<'_>) -> bool,
-    buffer: &mut Vec<u8>,
-) -> Result<Unpacked> {
-    if !cfg!(feature = "compression") && stored.is_compressed() {
-        let what = "the crate was built without the feature compression";
-        return Err(Error::new(Status::Unsupported, what));
+impl RecordView<'_> {
+    /// False for most records that are neither compressed nor a pack or an inner batch. It reads no
+    /// property: an uncompressed pack begins with the size of an item.
+    #[inline(always)]
+    pub(crate) fn may_be_packed(&self) -> bool {
+        let body = self.body();
+        self.sys_flag() & (sys_flag::COMPRESSED | sys_flag::INNER_BATCH) != 0
+            || body.first_chunk().is_some_and(|it| u32::from_be_bytes(*it) as usize <= body.len())
     }
-    let offset = stored.physical_offset().get();
-    let content = content_in(stored.body(), stored.sys_flag(), buffer)
-        .map_err(|error| error.at_offset(offset))?;
-    let damaged = |why: &dyn std::fmt::Display| {
-        Error::new(Status::Corruption, format!("the pack cannot be taken apart ({why})"))
-            .at_offset(offset)
-    };
-    let mut items = Vec::new();
-    if stored.tagging().has_items() {
-        for item in BatchItems::new(content) {
-            items.push(item.map_err(|error| damaged(&error))?);
+
+    /// Whether the record is a whole pack or inner batch.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn is_pack(&self) -> bool {
+        self.may_be_packed() && self.tagging().has_items()
+    }
+
+    /// Whether it is one that this build can decompress.
+    #[inline]
+    pub(crate) fn is_readable_pack(&self) -> bool {
+        self.is_pack() && (cfg!(feature = "compression") || !self.is_compressed())
+    }
+
+    /// The number of messages in a pack or an inner batch. `None` for any other record, and if it
+    /// cannot be taken apart.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn packed_count(&self) -> Option<usize> {
+        let content = self.is_pack().then(|| self.content().ok())??;
+        BatchItems::new(&content).try_fold(0, |count, item| item.ok().map(|_| count + 1))
+    }
+
+    /// Fails for a pack or an inner batch, whose content is no text.
+    #[doc(hidden)]
+    pub fn check_is_text(&self) -> Result<()> {
+        if !self.is_pack() {
+            return Ok(());
         }
-    } else {
-        items.push(BatchItem { flag: stored.flag(), body: content, properties: &[] });
-    }
-    let template = Template::of(stored);
-    let size = items.iter().map(|item| template.size_with(item)).fold(0, usize::saturating_add);
-    if items.is_empty() || size > MAX_UNPACKED_BYTES {
-        return Err(damaged(&format_args!("it has {} messages in {size} bytes", items.len())));
-    }
-    if items.iter().any(|item| template.properties_bytes_with(item) > usize::from(u16::MAX)) {
-        return Err(damaged(&"a message has too many properties"));
-    }
-    let mut unpacked = Unpacked { bytes: Vec::new(), records: Vec::with_capacity(items.len()) };
-    if unpacked.bytes.try_reserve_exact(size).is_err() {
-        return Err(Error::new(Status::OutOfMemory, "there is no memory to unpack a message"));
-    }
-    items.iter().for_each(|item| template.add(item, &mut unpacked));
-    unpacked.trim(is_wanted);
-    unpacked.mark_last(stored);
-    Ok(unpacked)
-}
-
-impl Unpacked {
-    fn trim(&mut self, is_wanted: &dyn Fn(&RecordView<'_>) -> bool) {
-        let Self { bytes, records } = self;
-        let is_wanted = |&(start, layout): &(usize, RecordLayout)| {
-            is_wanted(&RecordView::new(&bytes[start..], layout))
-        };
-        let last = records.iter().rposition(is_wanted).unwrap_or(0);
-        records.truncate(last + 1);
-        let first = records.iter().position(is_wanted).unwrap_or(0);
-        records.drain(..first);
+        let error = Error::new(Status::InvalidArgument, "this is a pack of messages, and no text");
+        Err(error.at_offset(self.physical_offset().get()).advise("unpack() gives its messages"))
     }
 
-    fn mark_last(&mut self, stored: &RecordView<'_>) {
-        if let Some(&(start, layout)) = self.records.last() {
-            let head = &mut self.bytes[start..start + layout.body_start as usize];
-            set_origin(head, stored, true);
-        }
+    /// Shows the keys of the messages in a pack or an inner batch, each once and in the order of
+    /// their bytes. Leaves out the record's own keys. A damaged pack has those before its damage.
+    #[doc(hidden)]
+    #[inline]
+    pub fn for_each_packed_key(&self, see: &mut dyn FnMut(&[u8])) {
+        let Some(content) = self.keyed_content() else { return };
+        let own = keys_in(self.own_properties_raw()).map(|key| (key, false));
+        let mut keys: Vec<_> = own.chain(keys_of_items(&content).map(|key| (key, true))).collect();
+        keys.order_by(|key| *key);
+        keys.dedup_by_key(|(key, _)| *key);
+        keys.into_iter().filter(|(_, is_packed)| *is_packed).for_each(|(key, _)| see(key));
     }
-}
 
-fn set_origin(head: &mut [u8], stored: &RecordView<'_>, is_last: bool) {
-    let origin = Origin { size: stored.size_bytes(), is_last };
-    let field = origin.to_field(stored.physical_offset().get());
-    put(head, head.len() - 12, field.to_be_bytes());
-}
+    /// Whether this is one of the keys under which the key index has the record: one of its own, or
+    /// one of a message in it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_found_by(&self, key: &str) -> bool {
+        let has_it = |content: &[u8]| keys_of_items(content).any(|one| one == key.as_bytes());
+        self.has_own_key(key) || self.keyed_content().is_some_and(|content| has_it(&content))
+    }
 
-#[inline(always)]
-fn put<const N: usize>(bytes: &mut [u8], at: usize, field: [u8; N]) {
-    bytes[at..at + N].copy_from_slice(&field);
-}
+    /// Whether this is one of the keys of the record itself, or its unique key.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_own_key(&self, key: &str) -> bool {
+        keys_in(self.own_properties_raw()).any(|one| one == key.as_bytes())
+    }
 
-/// What the records of one pack have in common.
-struct Template<'a> {
-    /// The bytes before the body.
-    head: Vec<u8>,
-    /// The topic with its length.
-    topic: &'a [u8],
-    topic_bytes: u16,
-    properties: Vec<u8>,
-    sys_flag: i32,
-    /// Only the messages of an inner batch have queue offsets of their own.
-    first_queue_offset: Option<u64>,
-}
-
-impl<'a> Template<'a> {
-    fn of(stored: &RecordView<'a>) -> Self {
-        let (head, after_body) = stored.around_body();
-        let sys_flag = stored.sys_flag() & !BITS_OF_BODY;
-        let mut head = head.to_vec();
-        put(&mut head, at::SYS_FLAG, sys_flag.to_be_bytes());
-        set_origin(&mut head, stored, false);
-        let mut properties = Vec::new();
-        for (name, value) in PropertyIter::new(stored.own_properties_raw()) {
-            let of_body = [PROPERTY_PACK, PROPERTY_INNER_NUM, PROPERTY_INNER_BASE];
-            if of_body.iter().all(|left_out| left_out.as_bytes() != name) {
-                let pair = [name, &[NAME_VALUE_SEPARATOR], value, &[PROPERTY_SEPARATOR]];
-                pair.iter().for_each(|part| properties.extend_from_slice(part));
-            }
-        }
-        let is_inner_batch = stored.sys_flag() & sys_flag::INNER_BATCH != 0;
-        Self {
-            head,
-            topic: &after_body[..after_body.len() - stored.properties_raw().len() - 2],
-            topic_bytes: stored.topic_bytes().len() as u16,
-            properties,
-            sys_flag,
-            first_queue_offset: is_inner_batch.then(|| stored.queue_offset().get()),
-        }
+    /// An inner batch does not tell whether its messages have keys, nor does a pack of version 0.6.
+    #[inline]
+    pub(crate) fn may_have_packed_keys(&self) -> bool {
+        self.is_pack() && self.property(PROPERTY_PACK_KEYS).as_deref() != Some(WITHOUT_KEYS)
     }
 
     #[inline]
-    fn properties_bytes_with(&self, item: &BatchItem<'_>) -> usize {
-        self.properties.len() + item.properties.len()
+    fn keyed_content(&self) -> Option<Cow<'_, [u8]>> {
+        self.may_have_packed_keys().then(|| self.content().ok())?
     }
+}
 
-    #[inline]
-    fn size_with(&self, item: &BatchItem<'_>) -> usize {
-        self.head.len() + item.body.len() + self.topic.len() + 2 + self.properties_bytes_with(item)
-    }
-
-    /// The caller has checked the sizes, so the casts lose nothing.
-    fn add(&self, item: &BatchItem<'_>, Unpacked { bytes, records }: &mut Unpacked) {
-        let body_start = self.head.len() as u32;
-        let body_bytes = item.body.len() as u32;
-        let topic_end = body_start + body_bytes + self.topic.len() as u32;
-        let layout = RecordLayout {
-            size: self.size_with(item) as u32,
-            sys_flag: self.sys_flag,
-            body_start,
-            body_bytes,
-            topic_start: topic_end - u32::from(self.topic_bytes),
-            topic_bytes: self.topic_bytes,
-            properties_start: topic_end + 2,
-            properties_bytes: self.properties_bytes_with(item) as u16,
-        };
-        let start = bytes.len();
-        bytes.extend_from_slice(&self.head);
-        let head = &mut bytes[start..];
-        put(head, 0, layout.size.to_be_bytes());
-        put(head, at::BODY_CRC, masked_crc(item.body).to_be_bytes());
-        put(head, at::FLAG, item.flag.to_be_bytes());
-        put(head, self.head.len() - 4, body_bytes.to_be_bytes());
-        if let Some(first) = self.first_queue_offset {
-            put(head, at::QUEUE_OFFSET, first.saturating_add(records.len() as u64).to_be_bytes());
-        }
-        bytes.extend_from_slice(item.body);
-        bytes.extend_from_slice(self.topic);
-        bytes.extend_from_slice(&layout.properties_bytes.to_be_bytes());
-        if layout.properties_bytes > 0 {
-            // Of two properties with one name, the later one counts.
-            bytes.extend_from_slice(&self.properties);
-            bytes.extend_from_slice(item.properties);
-        }
-        records.push((start, layout));
-    }
+fn keys_of_items(items: &[u8]) -> impl Iterator<Item = &[u8]> {
+    BatchItems::new(items).map_while(Result::ok).flat_map(|item| keys_in(item.properties))
 }

@@ -138,30 +138,35 @@ impl<'a> RecordView<'a> {
         QueueOffset::from_i64(self.i64_at(at::QUEUE_OFFSET)).unwrap_or_default()
     }
 
-    /// The physical offset at which the record begins.
+    /// The physical offset at which the record begins. Message number `i` of a pack has that of the
+    /// pack plus `i`.
     #[must_use]
     #[inline]
     pub fn physical_offset(&self) -> PhysicalOffset {
         PhysicalOffset::from_i64(self.i64_at(at::PHYSICAL_OFFSET)).unwrap_or_default()
     }
 
-    /// The physical offset after the last byte of the record. For a message that was unpacked, it
-    /// is the beginning of its pack, unless no other one follows in that pack.
+    /// The physical offset at which a scan continues after this message: that after the last byte
+    /// of the record, or that of the next message in its pack.
     #[must_use]
     #[inline]
     pub fn end_offset(&self) -> PhysicalOffset {
         let size = match self.origin() {
             None => self.layout.size,
-            Some(Origin { size, is_last: true }) => size,
-            Some(_) => 0,
+            Some(Origin { rest_bytes, is_last: true, .. }) => rest_bytes,
+            Some(Origin { shares_offset, .. }) => u32::from(!shares_offset),
         };
         PhysicalOffset::new(self.physical_offset().get() + u64::from(size))
     }
 
-    /// The physical offset after the record in the log, also for each message of a pack.
-    pub(crate) fn stored_end(&self) -> PhysicalOffset {
-        let size = self.origin().map_or(self.layout.size, |origin| origin.size);
-        PhysicalOffset::new(self.physical_offset().get() + u64::from(size))
+    /// The physical offset at which a reverse scan begins that returns this message.
+    pub(crate) fn reverse_start(&self) -> PhysicalOffset {
+        match self.origin() {
+            Some(Origin { rest_bytes, shares_offset: true, .. }) => {
+                PhysicalOffset::new(self.physical_offset().get() + u64::from(rest_bytes))
+            }
+            _ => self.end_offset(),
+        }
     }
 
     #[inline(always)]
@@ -293,8 +298,11 @@ impl<'a> RecordView<'a> {
     ///
     /// # Errors
     ///
-    /// Those of [`RecordView::content`].
+    /// - [`Status::InvalidArgument`](crate::Status::InvalidArgument): the record is a whole pack or
+    ///   inner batch. [`MessageView::unpack`](crate::MessageView::unpack) gives its messages.
+    /// - Those of [`RecordView::content`].
     pub fn text(&self) -> Result<Cow<'a, str>> {
+        self.check_is_text()?;
         Ok(match self.content()? {
             Cow::Borrowed(content) => String::from_utf8_lossy(content),
             Cow::Owned(content) => Cow::Owned(String::from_utf8_lossy_owned(content)),
@@ -370,13 +378,6 @@ impl<'a> RecordView<'a> {
     #[doc(hidden)]
     pub fn has_key(&self, key: &str) -> bool {
         self.key_bytes().any(|one| one == key.as_bytes())
-    }
-
-    /// Whether this is one of the keys under which the key index has the record.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_found_by(&self, key: &str) -> bool {
-        self.has_key(key) || self.properties().find(PROPERTY_UNIQUE_KEY) == Some(key.as_bytes())
     }
 
     /// Whether the message has this unique key. A scheduled job has it in another property, and so

@@ -56,21 +56,25 @@ impl Listed {
 
     /// Its messages that a scan returns if it is intact, in the order of that scan.
     fn wanted(&self, options: &ScanOptions<'_>) -> Vec<Id> {
-        let mut messages = vec![(self.labels, 0)];
+        let has_key = |labels: &Labels| options.key.is_none_or(|key| labels.keys.contains(&key));
+        let is_in_pack = self.packed.iter().any(has_key);
+        let mut messages = vec![(self.labels, has_key(&self.labels) || is_in_pack, 0)];
         if options.unpack && !self.packed.is_empty() {
-            messages = self.packed.iter().copied().zip(1..).collect();
+            let inherits =
+                |it: &Labels| has_key(&self.labels) && (it.keys.is_empty() || !is_in_pack);
+            let packed = self.packed.iter().zip(1..);
+            messages = packed.map(|(it, flag)| (*it, has_key(it) || inherits(it), flag)).collect();
         }
         if options.reverse {
             messages.reverse();
         }
-        messages.retain(|(Labels { tag, keys }, _)| {
+        messages.retain(|(Labels { tag, .. }, has_key, _)| {
             self.has_topic_and_time(options)
                 && (options.filter.is_none() || *tag == TAGS[0])
-                && options
-                    .key
-                    .is_none_or(|key| keys.contains(&key) || self.labels.keys.contains(&key))
+                && *has_key
         });
-        messages.iter().map(|(_, flag)| (self.range.start, *flag)).collect()
+        let offset = |flag: i32| self.range.start + (flag as u64).saturating_sub(1);
+        messages.iter().map(|(.., flag)| (offset(*flag), *flag)).collect()
     }
 }
 
@@ -176,6 +180,9 @@ impl World {
                 self.log.append_batch(&EncodedBatch { shared, items: &items })
             };
             let placed = placed.unwrap();
+            let own_tag = packed.first().map_or(tag, |first| {
+                if packed.iter().all(|it| it.tag == first.tag) { first.tag } else { "" }
+            });
             let size = u64::from(placed.size_bytes) / count as u64;
             for index in 0..count as u64 {
                 let start = placed.physical_offset.get() + index * size;
@@ -183,7 +190,7 @@ impl World {
                 self.list.push(Listed {
                     range,
                     topic,
-                    labels: Labels { tag: if in_pack > 0 { "" } else { tag }, keys },
+                    labels: Labels { tag: own_tag, keys },
                     stored_ms: placed.store_timestamp_ms,
                     packed: packed.clone(),
                     is_forged: kind == 0,
@@ -282,13 +289,12 @@ impl World {
                 let scan = log.scan_with(options).unwrap();
                 exact.iter().fold(scan, |scan, parts| scan.locating(Box::new(parts.clone())))
             };
-            // The last reader cannot unpack, and a smaller page than a pack would never advance.
-            let read = READERS[self.below(READERS.len() - usize::from(options.unpack))];
-            let least = if options.unpack { PACKED } else { 1 };
-            let mut seen = read_in_pages(&open, &options, least + self.below(400), read);
+            let read = READERS[self.below(READERS.len())];
+            let count = 1 + self.below(20).pow(2);
+            let mut seen = read_in_pages(&open, &options, count, read);
             for mut range in std::mem::take(&mut seen.skipped) {
                 self.leave_out_blank(&mut range);
-                if options.unpack { seen.join(range) } else { seen.skipped.push(range) }
+                seen.skipped.push(range);
             }
             assert_eq!(seen, self.expected(&options, &seen), "{options:?}");
         }
@@ -345,7 +351,7 @@ impl World {
 type Reader = fn(&mut Scan, usize, &mut Vec<Id>) -> Result<u64>;
 
 /// The ways in which programs and bindings take the messages of a scan.
-const READERS: [Reader; 3] = [
+const READERS: [Reader; 4] = [
     |scan, count, found| {
         for message in scan.take(count) {
             found.push(id_of(message?.record()));
@@ -360,6 +366,20 @@ const READERS: [Reader; 3] = [
         let ahead = (messages.len() > count).then(|| scan.offset_before(&messages.remove(count)));
         found.extend(messages.iter().map(|message| id_of(message.record())));
         Ok(ahead.unwrap_or(scan.offset()).get())
+    },
+    |scan, count, found| {
+        let mut messages = Vec::new();
+        for _ in 0..2 {
+            let sink = Sink::Views { views: &mut messages, max: count };
+            scan.read_ahead(FirstMessage::Wait(Duration::ZERO), usize::MAX, sink)?;
+            // The program gets the first message of a read, whatever follows.
+            if messages.len() > 1 {
+                scan.put_back(&messages.remove(messages.len() - 1));
+            }
+            found.extend(messages.iter().map(|message| id_of(message.record())));
+            assert!(scan.unpin());
+        }
+        Ok(scan.offset().get())
     },
     |scan, count, found| {
         // Only the window ends this read.
@@ -386,13 +406,6 @@ fn read_in_pages(
         let from = scan.offset().get();
         let next = read(&mut scan, count, &mut seen.messages);
         seen.skipped.extend(scan.skipped().iter().map(|it| it.start.get()..it.end.get()));
-        if let Ok(next) = next {
-            // The next page repeats a half-read pack, and no more.
-            let is_repeated = |(offset, _): &mut Id| (*offset >= next) != options.reverse;
-            let repeated: Vec<_> =
-                std::iter::from_fn(|| seen.messages.pop_if(is_repeated)).collect();
-            assert!(repeated.len() < PACKED && repeated.iter().all(|id| id.1 > 0), "{repeated:?}");
-        }
         match next {
             Ok(next) if next != from => options.from_offset = Some(at(next)),
             ended => return Seen { error: ended.err().map(|error| error.status()), ..seen },

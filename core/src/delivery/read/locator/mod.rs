@@ -68,10 +68,10 @@ impl Reading {
         direction: Direction,
     ) -> Option<Box<dyn Locator>> {
         let Selection { topic, queue_id, unpacks, store_times, .. } = selection;
-        // Queues and index have only the tag and the keys of a pack itself.
-        let entries = match selection.key.as_ref().filter(|_| self.index.is_some() && !unpacks) {
+        let entries = match selection.key.as_ref().filter(|_| self.index.is_some()) {
             Some(key) => Entries::OfKey { topic: topic.clone(), key: key.clone() },
             None => {
+                // A queue has only the tag of a pack itself.
                 let filter = selection.filter.clone().filter(|_| !unpacks);
                 Entries::OfQueues { topic: topic.clone()?, queue_id: *queue_id, filter }
             }

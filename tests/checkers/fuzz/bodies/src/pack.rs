@@ -49,10 +49,11 @@ fn unpack(pack: &Message<'_>) -> Option<Vec<(i32, Vec<u8>)>> {
         assert_eq!((message.flag(), message.body()), (*flag, *body));
         assert!(message.properties_raw().ends_with(properties));
         assert_eq!((message.topic_bytes(), message.sys_flag()), (&b"t"[..], 0));
-        assert_eq!(message.physical_offset(), record.physical_offset());
+        let step = u64::from(items.len() <= bytes.len());
+        let offset = OFFSET + step * index as u64;
         let is_last = index + 1 == items.len();
-        let end = if is_last { record.end_offset() } else { record.physical_offset() };
-        assert_eq!(message.end_offset(), end);
+        let end = if is_last { record.end_offset().get() } else { offset + step };
+        assert_eq!((message.physical_offset().get(), message.end_offset().get()), (offset, end));
     }
     Some(messages.iter().map(|message| (message.flag(), message.body().to_vec())).collect())
 }

@@ -144,8 +144,8 @@ public final class MessageView {
    */
   public ByteBuffer bodyBuffer() {
     checkBatch();
-    if (Records.isCompressed(records, at)) {
-      return ByteBuffer.wrap(decompress()).asReadOnlyBuffer();
+    if (Records.isCompressed(records, at) || Records.isUnpacked(records, at) && !hasBody()) {
+      return ByteBuffer.wrap(body()).asReadOnlyBuffer();
     }
     long file = Records.longAt(records, at + Records.FILE);
     ByteBuffer whole = FileBuffers.find(file);
@@ -184,16 +184,24 @@ public final class MessageView {
   /**
    * Returns the {@link #body()} as text. Bytes that are not UTF-8 are replaced.
    *
+   * @throws CairnException with {@link Status#INVALID_ARGUMENT} for a whole pack or inner batch,
+   *     whose messages {@link #unpack()} gives
    * @throws CorruptionException if the body cannot be decompressed
    * @throws StoreClosedException if the batch is closed
    */
   public String text() {
-    return new String(body(), StandardCharsets.UTF_8);
+    byte[] body = body();
+    // The content of a pack begins with the size of its first message.
+    if (body.length >= Integer.BYTES
+        && Integer.compareUnsigned(Records.intAt(body, 0), body.length) <= 0) {
+      Native.checkIsText(record());
+    }
+    return new String(body, StandardCharsets.UTF_8);
   }
 
   /**
-   * Returns the messages in a pack or an inner batch, as a scan with {@link ScanOptions#unpack}
-   * does. Any other message gives a list with itself, without its compression.
+   * Returns the messages in a pack or an inner batch, as a scan does. Any other message gives a
+   * list with itself, without its compression.
    *
    * @throws CorruptionException if the message cannot be taken apart
    * @throws StoreClosedException if the batch is closed
@@ -271,12 +279,12 @@ public final class MessageView {
     return Records.queueOffset(records, at);
   }
 
-  /** Returns the physical offset of the record. */
+  /** Returns the physical offset. Message number i of a pack has that of the pack plus i. */
   public long physicalOffset() {
     return Records.physicalOffset(records, at);
   }
 
-  /** Returns the physical offset after the record. */
+  /** Returns the physical offset at which a scan continues after this message. */
   public long endOffset() {
     return Records.endOffset(records, at);
   }

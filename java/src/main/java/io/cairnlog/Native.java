@@ -151,6 +151,8 @@ final class Native {
 
   static native byte[] storeScanUnpacked(long store, byte[] request, long from, int windowBytes);
 
+  static native void checkIsText(byte[] record);
+
   static native byte[] unpackRecord(byte[] record);
 
   static native long tailOpen(long store, byte[] request);

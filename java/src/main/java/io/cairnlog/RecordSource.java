@@ -103,7 +103,7 @@ final class RecordSource {
       return nextOffset;
     }
     if (queueTopic == null) {
-      return isReverse() ? Records.storedEnd(records, at) : Records.physicalOffset(records, at);
+      return isReverse() ? Records.reverseStart(records, at) : Records.physicalOffset(records, at);
     }
     int begin = Records.topicIndex(records, at);
     int end = begin + Records.topicSize(records, at);
@@ -235,7 +235,7 @@ final class RecordSource {
       size = 0;
       return 0;
     }
-    if (scan != null && scan.options.unpacks()) {
+    if (scan != null && scan.options.unpacksAll()) {
       size = 0;
       ScanReads.Unpacked unpacked = scan.unpack(nextOffset, windowBytes);
       records = unpacked.records;

@@ -47,6 +47,7 @@ final class Records {
   private static final long BATCH_MARK = 0x4342L << 48;
   private static final long ORIGIN_MARK = 0x4355L << 48;
   private static final long LAST_OF_PACK = 1L << 31;
+  private static final long SHARES_OFFSET = 1L << 32;
   private static final byte[] RECORD_CRC = "__CRC32#\u0001".getBytes(UTF_8);
   private static final int RECORD_CRC_DIGITS = 10;
 
@@ -80,27 +81,35 @@ final class Records {
     return longAt(records, bodyIndex(records, at) + PREPARED_TRANSACTION_OFFSET);
   }
 
-  /** Returns the size of the pack and {@link #LAST_OF_PACK}, for an unpacked record (pack.rs). */
+  /** Returns what an unpacked record says of the stored one. See origin.rs. */
   private static long origin(byte[] records, int at) {
     return storedTransactionOffset(records, at) - ORIGIN_MARK - physicalOffset(records, at);
   }
 
   /** Returns whether the engine has built the record in memory, from a stored one. */
   static boolean isUnpacked(byte[] records, int at) {
-    return origin(records, at) >>> Integer.SIZE == 0;
+    return Long.compareUnsigned(origin(records, at), 2 * SHARES_OFFSET) < 0;
   }
 
-  /** Returns the physical offset after the record in the log, also for each message of a pack. */
-  static long storedEnd(byte[] records, int at) {
-    boolean isUnpacked = isUnpacked(records, at);
-    long size = isUnpacked ? origin(records, at) & ~LAST_OF_PACK : intAt(records, at + SIZE);
-    return physicalOffset(records, at) + size;
-  }
-
-  /** Like {@link #storedEnd}, but the beginning of a pack until its last message. */
+  /** Returns the physical offset at which a scan continues after the message. */
   static long endOffset(byte[] records, int at) {
-    boolean isBeforeLast = isUnpacked(records, at) && (origin(records, at) & LAST_OF_PACK) == 0;
-    return isBeforeLast ? physicalOffset(records, at) : storedEnd(records, at);
+    long offset = physicalOffset(records, at);
+    if (!isUnpacked(records, at)) {
+      return offset + intAt(records, at + SIZE);
+    }
+    long origin = origin(records, at);
+    if ((origin & LAST_OF_PACK) != 0) {
+      return offset + origin % LAST_OF_PACK;
+    }
+    return (origin & SHARES_OFFSET) == 0 ? offset + 1 : offset;
+  }
+
+  /** Returns the physical offset at which a reverse scan begins that returns the message. */
+  static long reverseStart(byte[] records, int at) {
+    if (isUnpacked(records, at) && (origin(records, at) & SHARES_OFFSET) != 0) {
+      return physicalOffset(records, at) + origin(records, at) % LAST_OF_PACK;
+    }
+    return endOffset(records, at);
   }
 
   static long physicalOffset(byte[] records, int at) {

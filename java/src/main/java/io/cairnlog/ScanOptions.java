@@ -33,7 +33,7 @@ public final class ScanOptions {
     boolean reverse;
     boolean durable;
     OnDamage onDamage = OnDamage.FAIL;
-    boolean unpack;
+    @Nullable Boolean unpack;
 
     Values copy() {
       Values copy = new Values();
@@ -153,13 +153,12 @@ public final class ScanOptions {
   }
 
   /**
-   * Sets whether the scan returns the messages of a pack or an inner batch one by one, and each
-   * body without its compression. The filter and the key then test each message. The default is
-   * false.
+   * With false, the scan returns each pack or inner batch as one message. By default, it returns
+   * their messages one by one, and a pack that cannot be taken apart is damage.
    *
-   * <p>Until the last message of a pack, the scan's offset stays before the pack. So a scan that
-   * begins there repeats a half-read pack, and loses nothing. A pack that cannot be taken apart is
-   * damage. A cursor with this option allocates an array for each pack.
+   * <p>With true, each record also comes without its compression, and so does each message of a
+   * pack that has fewer bytes than messages. Version 0.6 can have stored such a pack. Its messages
+   * share one physical offset, so a scan that continues there repeats them.
    */
   public ScanOptions unpack(boolean unpacks) {
     return with(changed -> changed.unpack = unpacks);
@@ -198,8 +197,8 @@ public final class ScanOptions {
     return values.name != null;
   }
 
-  boolean unpacks() {
-    return values.unpack;
+  boolean unpacksAll() {
+    return Boolean.TRUE.equals(values.unpack);
   }
 
   /** The options in the format that scans.rs reads. */
@@ -209,7 +208,8 @@ public final class ScanOptions {
     putTime(writer, values.fromTime);
     putTime(writer, values.untilTime);
     writer.putInt(values.reverse ? 1 : 0).putInt(values.durable ? 1 : 0);
-    writer.putInt(values.onDamage == OnDamage.SKIP ? 1 : 0).putInt(values.unpack ? 1 : 0);
+    writer.putInt(values.onDamage == OnDamage.SKIP ? 1 : 0);
+    writer.putInt(values.unpack == null ? -1 : values.unpack ? 1 : 0);
     writer.putInt(values.filter == null ? 0 : 1);
     if (values.filter != null) {
       values.filter.write(writer);

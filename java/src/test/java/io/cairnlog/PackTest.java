@@ -1,11 +1,14 @@
 package io.cairnlog;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
@@ -14,6 +17,7 @@ import org.junit.jupiter.api.Test;
 class PackTest extends StoreTestCase {
   private static final String TEXT = "20 pears, ".repeat(50);
   private static final ScanOptions UNPACK = ScanOptions.defaults().unpack(true);
+  private static final ScanOptions WHOLE = ScanOptions.defaults().unpack(false);
 
   private static List<String> texts(List<MessageView> messages) {
     return messages.stream().map(MessageView::text).toList();
@@ -35,9 +39,9 @@ class PackTest extends StoreTestCase {
         store.appendPacked(batchOf(List.of(TEXT, TEXT)), Compression.ZSTD);
         store.flush();
         List<Integer> flags =
-            store.scan().stream().map(StoreTestCase::storedSysFlag).toList();
+            store.scan(WHOLE).stream().map(StoreTestCase::storedSysFlag).toList();
         assertEquals(List.of(0x101, 0x201, 0x201), flags, kind.name());
-        List<MessageView> unpacked = store.scan(UNPACK).stream().toList();
+        List<MessageView> unpacked = store.scan().stream().toList();
         assertEquals(List.of(TEXT, TEXT, TEXT, TEXT), texts(unpacked), kind.name());
       }
     }
@@ -62,17 +66,35 @@ class PackTest extends StoreTestCase {
     try (CairnStore store = openSmall()) {
       AppendResult placed = store.appendPacked(batchOf(texts), Compression.LZ4);
       store.append(message("plain"));
-      LogScan scan = store.scan();
-      List<MessageView> messages = scan.next().unpack();
+      LogScan scan = store.scan(WHOLE);
+      MessageView pack = scan.next();
+      assertTrue(assertThrows(CairnException.class, pack::text).getMessage().contains("unpack()"));
+      List<MessageView> messages = pack.unpack();
       assertEquals(texts, texts(messages));
       MessageView first = messages.get(0);
       assertEquals("many", first.tag().orElseThrow());
       assertEquals(0, first.preparedTransactionOffset());
-      assertEquals(placed.physicalOffset(), first.endOffset());
+      assertEquals(placed.physicalOffset() + 1, first.endOffset());
       assertEquals(placed.endOffset(), messages.get(1999).endOffset());
       assertEquals('o', first.bodyBuffer().get());
       MessageView plain = scan.next();
       assertSame(plain, plain.unpack().get(0));
+    }
+  }
+
+  @Test
+  void aNameContinuesInsideAPackOfSmallAndLargeBodies() {
+    List<String> texts = IntStream.range(1, 200).mapToObj(it -> "x".repeat(it * it % 999)).toList();
+    try (CairnStore store = openSmall()) {
+      store.appendPacked(batchOf(texts), Compression.ZSTD);
+      for (int first = 0; first < texts.size(); first += 40) {
+        try (LogScan scan = store.scan(ScanOptions.defaults().name("uplink"))) {
+          for (String text : texts.subList(first, Math.min(first + 40, texts.size()))) {
+            assertEquals(ByteBuffer.wrap(text.getBytes(UTF_8)), scan.next().bodyBuffer());
+          }
+          scan.commit();
+        }
+      }
     }
   }
 

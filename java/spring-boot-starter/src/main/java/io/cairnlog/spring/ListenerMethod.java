@@ -156,6 +156,10 @@ final class ListenerMethod {
     if (payloadType == byte[].class) {
       return body;
     }
+    if (body.length > 0 && body[0] == 0) {
+      // No text begins like a pack. For one, this fails with an error that says so.
+      job.text();
+    }
     if (payloadType == String.class) {
       return UTF_8.newDecoder().decode(ByteBuffer.wrap(body)).toString();
     }
