@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use cairnlog_log::internals::{Notes, durable_is_missing};
 
-use super::queues::{last_message, trusted_start};
+use super::queues::trusted_start;
 use crate::delivery::delay::{ScheduleReader, Scheduled};
 use crate::delivery::dispatch::{first_without_keys, lost_keys};
 use crate::delivery::group::{Popped, PoppedSource};
@@ -60,14 +60,12 @@ impl LogReader {
             {
                 return Ok((PhysicalOffset::new(start.position), true));
             }
-            // RocketMQ wrote the store last. It fills the queues in log order, so the last message
-            // in a queue shows how far they are.
-            Ok(_) => queues.load(min, log.committed().get()),
+            // RocketMQ wrote the store last.
+            Ok(_) => queues.load_last_message(min, log.committed().get()),
             Err(error) => Err(error),
         };
         let last = match found {
-            Ok(left_out) if left_out.damaged.is_empty() => last_message(&queues),
-            Ok(_) => None,
+            Ok(last) => last,
             // RocketMQ keeps the queues in RocksDB, which cairnlog does not read.
             Err(error) if error.status() == Status::ForeignFile => None,
             Err(error) => return Err(error),

@@ -281,7 +281,7 @@ pub(crate) fn trusted_start(
     if !left_out.damaged.is_empty() || queues.summary() != notes.queues {
         return Ok(None);
     }
-    let last = last_message(queues).filter(|last| *last >= min);
+    let last = queues.last_message().filter(|last| *last >= min);
     let mut records =
         Records::new(log, last.unwrap_or(min)..position, CrcCheck::Verify).until_damage();
     let mut timestamp_ms = 0;
@@ -292,9 +292,4 @@ pub(crate) fn trusted_start(
     }
     let reached = records.offset() == position;
     Ok(reached.then_some((WalkStart { position, timestamp_ms }, left_out)))
-}
-
-/// The highest physical offset of a message that is in a queue.
-pub(crate) fn last_message(queues: &ConsumeQueues) -> Option<u64> {
-    queues.all().iter().filter_map(|queue| queue.last_offset()).max()
 }

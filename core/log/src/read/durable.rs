@@ -107,7 +107,7 @@ impl LogFollower {
     }
 
     /// Fails if a sync of this process has, until a writer has recovered the store.
-    fn check_own_sync(&self) -> Result<()> {
+    pub(super) fn check_own_sync(&self) -> Result<()> {
         if self.durable_in_files.lock().failed_sync.is_some() {
             self.durable_in_files();
         }
@@ -122,7 +122,7 @@ impl LogFollower {
         !self.durable_in_files.lock().is_unknown
     }
 
-    fn durable_in_files(&self) -> u64 {
+    pub(super) fn durable_in_files(&self) -> u64 {
         let mut last = self.durable_in_files.lock();
         if last.checked_at.is_none_or(|at| at.elapsed() >= CHECK_INTERVAL) {
             last.checked_at = Some(Instant::now());

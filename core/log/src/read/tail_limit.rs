@@ -1,5 +1,5 @@
 //! The end of the log for the tails of a reader. If the writer has synchronous flush, they return
-//! only durable messages.
+//! only durable messages. After its death, the reader [syncs the rest itself](super::own_sync).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -24,6 +24,19 @@ impl TailLimit {
         self.0.log.committed().get() > position && self.limit(position) > position
             || self.check().is_err()
     }
+
+    /// Like [`FollowLog::limit`], but notices at once that the writer has died. Fails if the rest
+    /// of the log then cannot be synced.
+    pub fn limit_now(&self, position: u64) -> Result<u64> {
+        let Self(follower) = self;
+        let limit = self.limit(position);
+        if limit >= follower.log.committed().get() || is_locked(&follower.store_path) {
+            return Ok(limit);
+        }
+        follower.checked_limit.lock().checked_at = None;
+        let limit = self.limit(position);
+        follower.check_own_sync().map(|()| limit)
+    }
 }
 
 impl FollowLog for TailLimit {
@@ -45,7 +58,8 @@ impl FollowLog for TailLimit {
     }
 
     fn check(&self) -> Result<()> {
-        self.0.check()
+        self.0.check()?;
+        self.0.check_own_sync()
     }
 }
 
@@ -95,8 +109,10 @@ impl LogFollower {
             let writer = self.find_writer_again();
             let is_doubtful =
                 writer.is_none_or(|it| it.is_older_than(end) || !it.has_intact_limit());
-            if is_doubtful && !is_locked(&self.store_path) {
-                last.effective = last.effective.max(end);
+            if last.effective < end && !is_locked(&self.store_path) {
+                self.check_files_again();
+                let readable = if is_doubtful { end } else { self.durable_in_files() };
+                last.effective = last.effective.max(readable);
             }
         }
         last.effective

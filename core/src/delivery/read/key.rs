@@ -26,10 +26,12 @@ impl KeyKind {
     }
 }
 
-/// Whether a message has this topic and key, and may have been stored in this time.
+/// Whether a message has this topic and key, and may have been stored in this time. The key index
+/// also has prepared records, which are no messages.
 pub(super) fn has_key(record: &RecordView<'_>, query: &KeyQuery<'_>, kind: KeyKind) -> bool {
     let own_id = || record.properties().find(PROPERTY_UNIQUE_KEY);
-    record.may_be_stored_within(query.begin_ms, query.end_ms, query.now_ms)
+    record.is_queued()
+        && record.may_be_stored_within(query.begin_ms, query.end_ms, query.now_ms)
         && record.topic() == query.topic
         && match kind {
             KeyKind::Any => record.is_found_by(query.key),

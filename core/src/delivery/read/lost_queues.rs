@@ -87,11 +87,15 @@ impl Follower {
         Ok(())
     }
 
+    /// The queues of the store before they are loaded, apart from those that reads use.
+    pub(super) fn unloaded_queues(&self) -> ConsumeQueues {
+        let disk = Arc::clone(self.log.shared_disk());
+        ConsumeQueues::new(disk, &self.store_path, &StoreOptions::default(), Access::Read)
+    }
+
     /// Loads all queues up to a physical offset, and tells whether they match the checkpoint.
     pub(super) fn load_queues(&self, notes: Notes, end: u64) -> Result<(ConsumeQueues, bool)> {
-        let disk = Arc::clone(self.log.shared_disk());
-        let options = StoreOptions::default();
-        let queues = ConsumeQueues::new(disk, &self.store_path, &options, Access::Read);
+        let queues = self.unloaded_queues();
         let left_out = queues.load(self.log.min_offset(), end)?;
         let are_whole = left_out.damaged.is_empty() && queues.summary() == notes.queues;
         Ok((queues, are_whole))

@@ -2,6 +2,7 @@
 //! record.
 
 mod async_tail;
+mod broker_queues;
 mod follow;
 mod gap;
 mod key;
@@ -749,6 +750,7 @@ impl Reading {
         let message = self.message_at(offset.get())?;
         Ok(message.filter(|message| {
             message.offset_message_id().eq_ignore_ascii_case(id)
+                && message.record().is_queued()
                 && !self.deletions.now().has_record(&message.record())
         }))
     }

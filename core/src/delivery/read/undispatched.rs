@@ -10,9 +10,10 @@ use std::sync::atomic::Ordering;
 
 use cairnlog_log::MessageView;
 use cairnlog_log::internals::{
-    FollowLog, LastLook, LogItem, Records, TailLimit, is_border, read_checkpoint_if_possible,
+    LastLook, LogItem, Records, TailLimit, is_border, read_checkpoint_if_possible,
 };
 
+use super::broker_queues::Filled;
 use super::{Follower, QueueBatch, ReadRequest, Reading, Source, TimeBoundary, signed};
 use crate::collections::OrderedMap;
 use crate::files::codec::light_queue::light_positions;
@@ -35,8 +36,10 @@ pub(super) struct Undispatched {
 #[derive(Debug, Default)]
 struct KnownCheckpoint {
     last: LastLook,
-    /// `None` if RocketMQ has written the store last, or if the store has no queues.
+    /// `None` if the store has no queues.
     dispatched_offset: Option<u64>,
+    /// Where that offset is from, if the checkpoint does not have it.
+    filled: Option<Filled>,
     /// Whether the queues still have what the writer has dispatched since then without a sync.
     has_same_cache: bool,
 }
@@ -126,7 +129,7 @@ impl Follower {
         let mut known = self.undispatched.checkpoint.lock();
         let is_usable = known.dispatched_offset.is_some() && known.has_same_cache;
         if !(is_usable && shown >= end) && known.last.is_old(0) {
-            *known = self.look_at_checkpoint()?;
+            *known = self.look_at_checkpoint(known.filled)?;
         }
         let Some(synced) = known.dispatched_offset else { return Ok(None) };
         // The file with this word can be damaged.
@@ -135,12 +138,16 @@ impl Follower {
         Ok(Some(if is_later { shown } else { synced }))
     }
 
-    fn look_at_checkpoint(&self) -> Result<KnownCheckpoint> {
+    fn look_at_checkpoint(&self, last: Option<Filled>) -> Result<KnownCheckpoint> {
         let known = read_checkpoint_if_possible(self.log.disk(), &self.store_path)?;
         let has_same_cache = known.as_ref().is_some_and(|known| self.may_have_same_cache(known));
-        let notes = if self.is_log_alone()? { None } else { known.and_then(|known| known.notes) };
-        let dispatched_offset = notes.map(|notes| notes.dispatched_offset);
-        Ok(KnownCheckpoint { last: LastLook::now(0), dispatched_offset, has_same_cache })
+        let mut filled = None;
+        let dispatched_offset = match known.as_ref().and_then(|known| known.notes) {
+            Some(_) if self.is_log_alone()? => None,
+            Some(notes) => Some(notes.dispatched_offset),
+            None => Some(filled.insert(self.find_filled(known.as_ref(), last)?).offset),
+        };
+        Ok(KnownCheckpoint { last: LastLook::now(0), dispatched_offset, filled, has_same_cache })
     }
 }
 
@@ -152,7 +159,7 @@ impl DispatchedTo<'_> {
         let start = offset.max(log.min_offset());
         let mut end = log.committed().get();
         if start < end {
-            end = end.min(TailLimit(Arc::clone(&follower.of_log)).limit(start));
+            end = end.min(TailLimit(Arc::clone(&follower.of_log)).limit_now(start)?);
         }
         let mut part = follower.undispatched.part.lock();
         let known = part.range.clone();

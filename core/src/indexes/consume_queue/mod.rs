@@ -331,6 +331,18 @@ impl ConsumeQueues {
         self.table.read().all().cloned().collect()
     }
 
+    /// The highest physical offset of a message that is in a queue.
+    pub(crate) fn last_message(&self) -> Option<u64> {
+        self.table.read().all().filter_map(|queue| queue.last_offset()).max()
+    }
+
+    /// Loads the queues, and returns their [last message](Self::last_message). RocketMQ fills them
+    /// in log order, so that shows how far they are. `None` also if one is damaged.
+    pub(crate) fn load_last_message(&self, log_min: u64, log_end: u64) -> Result<Option<u64>> {
+        let left_out = self.load(log_min, log_end)?;
+        Ok(self.last_message().filter(|_| left_out.damaged.is_empty()))
+    }
+
     /// Changes whenever there is a new queue.
     pub(crate) fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)

@@ -1,7 +1,9 @@
 //! Scans that jump through queues and key index. `model.rs` compares them with a list of messages,
 //! `costs.rs` counts what they read, and `unlisted.rs` has the records that these files lack.
-//! `visible.rs` compares all ways to read with the messages that a program must see.
+//! `visible.rs` compares all ways to read with the messages that a program must see, and
+//! `complete.rs` has the rare cases of that.
 
+mod complete;
 mod costs;
 mod model;
 mod unlisted;
