@@ -53,7 +53,7 @@ fn ends_of(purge: &Revocation) -> OrderedMap<i32, u64> {
 }
 
 /// Records the deletions that the log has, and `topics.json` lacks. A slave copies that file only
-/// now and then, and after damage an older copy of it is used.
+/// now and then, it can be lost, and after damage an older copy of it is used.
 pub(super) fn restore_deletions(writer: &Writer, groups: &Groups) -> Result<()> {
     let queues = writer.topics.queues();
     let topics: OrderedSet<_> = queues.iter().map(|queue| queue.topic_name()).collect();

@@ -117,7 +117,7 @@ fn start_with_queues(
     groups.end_failed_originals(jobs, &std::mem::take(&mut queues.unknown_retries));
     // A master can have been a slave until now.
     let is_master = ![Role::None, Role::Slave].contains(&recovered.options.role);
-    if (is_master || groups.topics().damage().is_some())
+    if (is_master || groups.topics().may_lack_deletions())
         && let Err(error) = super::purging::restore_deletions(&writer, groups)
     {
         tracing::warn!(%error, "the deleted topics cannot be compared with the log");

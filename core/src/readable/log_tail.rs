@@ -2,16 +2,16 @@
 
 use std::ops::Range;
 
-use cairnlog_log::Scan;
 use cairnlog_log::internals::{Selection, check_none_lost, check_topic, open_tail};
+use cairnlog_log::{ReadableLog, Scan, ScanOptions};
 
 use super::{ReadableStore, WrittenBy};
 use crate::delivery::read::{Loss, Reading, Unread};
+use crate::files::config::deleted::DeletedTopics;
 use crate::filter::Filter;
 use crate::options::StoreOptions;
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
-#[cfg(doc)]
 use crate::types::status::Status;
 
 impl ReadableStore {
@@ -20,8 +20,8 @@ impl ReadableStore {
     /// an earlier one, or 0. It needs no consume queues.
     ///
     /// It has the two rules of [the tail of a queue](Self::tail): it returns only durable messages,
-    /// and fails if messages that it has not returned are gone. Without queues, each removed
-    /// message counts as one of these.
+    /// and fails if messages that it has not returned are gone, by retention or with their topic.
+    /// Without queues, each removed message counts as one of these.
     ///
     /// # Errors
     ///
@@ -44,6 +44,7 @@ impl ReadableStore {
         filter: Option<Filter>,
     ) -> Result<Scan> {
         let readable = self.log_for("scan")?;
+        let deleted_before = topic.and_then(|topic| readable.deletions.now().log_end_of(topic));
         let log = readable.files_now()?;
         let is_strict = self.has_strict_tails();
         let wanted = filter.clone().unwrap_or_else(Filter::all);
@@ -58,10 +59,22 @@ impl ReadableStore {
             let unread = Unread { topic: name.as_deref(), queue_id: None, filter: &wanted };
             pass(loss_in(reading.as_ref(), unread, &removed)?, &removed, is_strict)
         };
-        let tail =
-            open_tail(log, from, readable.crc, Box::new(may_pass))?.following(self.end_for_tails());
-        let topic = topic.map(str::to_owned);
-        self.select(tail, Selection { topic, filter, ..Selection::default() })
+        // The oldest message of a topic is after its deletion.
+        let start = deleted_before.filter(|end| from.get() == 0 && *end <= log.published());
+        let tail = open_tail(
+            log,
+            start.map_or(from, PhysicalOffset::new),
+            readable.crc,
+            Box::new(may_pass),
+        )?;
+        let selection =
+            Selection { topic: topic.map(str::to_owned), filter, ..Selection::default() };
+        let tail = self.select(tail.following(self.end_for_tails()), selection.clone())?;
+        if !is_strict || topic.is_none() {
+            return Ok(tail);
+        }
+        let mut check = DeletionCheck { log: readable.clone(), selection, checked_to: 0 };
+        tail.checking_deletions(Box::new(move |deleted, position| check.run(deleted, position)))
     }
 
     pub(crate) fn options(&self) -> Option<&StoreOptions> {
@@ -93,6 +106,37 @@ impl ReadableStore {
         }
         check_none_lost(&self.log, removed.start)?;
         Ok((loss_in(self.reading.as_ref(), unread, &removed)?, removed))
+    }
+}
+
+/// Finds out whether the deletion of its topic has taken messages from a tail.
+struct DeletionCheck {
+    log: ReadableLog,
+    selection: Selection,
+    /// The end of the log at the last deletion that has taken none.
+    checked_to: u64,
+}
+
+impl DeletionCheck {
+    /// Fails if a tail at a physical offset would leave out a message that it wants.
+    fn run(&mut self, deleted: &DeletedTopics, position: u64) -> Result<()> {
+        let end = self.selection.topic.as_deref().and_then(|topic| deleted.log_end_of(topic));
+        let Some(end) = end.filter(|end| *end > position.max(self.checked_to)) else {
+            return Ok(());
+        };
+        let from = PhysicalOffset::new(position).max(self.log.min_offset());
+        let unread = ScanOptions::new().from_offset(from).until(PhysicalOffset::new(end));
+        let wanted = Selection { all_records: true, ..self.selection.clone() };
+        for message in self.log.select(self.log.scan_unselected(&unread)?, wanted) {
+            if deleted.has_record(&message?.record()) {
+                let what = "messages that the tail has not returned were deleted with their topic";
+                return Err(Error::new(Status::OffsetOutOfRange, what)
+                    .at_offset(position)
+                    .advise("begin at 0 to get the messages that the topic has now"));
+            }
+        }
+        self.checked_to = end;
+        Ok(())
     }
 }
 

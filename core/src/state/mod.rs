@@ -132,6 +132,8 @@ use file_functions;
 struct State<T> {
     /// The error for which an older copy was loaded instead of the file.
     damage: Option<Error>,
+    /// Whether there was neither the file nor an older copy.
+    was_missing: bool,
     current: RwLock<Current<T>>,
     /// Locked while the file is written, so that only one thread writes it. Lock it before
     /// `current`.
@@ -205,11 +207,13 @@ impl<T: Content> State<T> {
             let content = T::decode(&mut fields)?;
             Ok((content, fields))
         })?;
+        let was_missing = loaded.is_none();
         let (mut content, other): (T, _) = loaded.unwrap_or_default();
         let changes = additions.len() as u64;
         additions.into_iter().for_each(|addition| content.add(addition));
         Ok(Self {
             damage: file.damage().cloned(),
+            was_missing,
             current: RwLock::new(Current { content, changes, persisted: 0 }),
             stored: Mutex::new(Stored { file, other, live: None }),
         })

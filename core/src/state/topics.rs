@@ -338,6 +338,11 @@ impl Topics {
         });
     }
 
+    /// Whether the file was missing or damaged when it was loaded.
+    pub(crate) fn may_lack_deletions(&self) -> bool {
+        self.0.was_missing || self.damage().is_some()
+    }
+
     /// Records a deletion, unless it or a later one is known. Returns whether it has.
     pub(crate) fn restore_deletion(
         &self,

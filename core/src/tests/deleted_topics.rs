@@ -1,10 +1,10 @@
 //! The log knows that a topic is deleted, also if `topics.json` does not.
 
-use cairnlog_log::ScanOptions;
+use cairnlog_log::{Log, ScanOptions};
 
 use super::scene::Scene;
 use crate::replication::ManualSlave;
-use crate::{FlushMode, Message, ReadRequest, Role, Store};
+use crate::{FlushMode, Message, ReadRequest, ReadableStore, Role, Store};
 
 fn delete_and_append(store: &Store) {
     store.append(&Message::new("t", b"old")).unwrap();
@@ -14,7 +14,7 @@ fn delete_and_append(store: &Store) {
     store.purge_topic("t").unwrap();
 }
 
-fn assert_has_only_new(store: &Store) {
+fn assert_has_only_new(store: &ReadableStore) {
     let scan = store.scan_with(&ScanOptions::new()).unwrap();
     assert_eq!(scan.map(|it| it.unwrap().body().to_vec()).collect::<Vec<_>>(), [b"new"]);
     assert_eq!(store.read(&ReadRequest::new("t", 0, 0)).unwrap().next_offset(), 1);
@@ -49,4 +49,20 @@ fn the_older_copy_of_a_damaged_file_brings_no_deleted_topic_back() {
     std::fs::write(scene.path().join("config/topics.json.bak"), r#"{"topicConfigTable":{}}"#)
         .unwrap();
     assert_has_only_new(&scene.open().unwrap());
+}
+
+#[test]
+fn the_loss_of_all_state_files_brings_no_deleted_topic_back() {
+    let scene = Scene::new(FlushMode::Async);
+    let store = scene.open().unwrap();
+    delete_and_append(&store);
+    store.close().unwrap();
+    std::fs::remove_dir_all(scene.path().join("config")).unwrap();
+    let of_writer = scene.copy();
+    for _ in 0..2 {
+        assert_has_only_new(&of_writer.open().unwrap());
+    }
+    assert_has_only_new(&Store::open_reader(scene.path(), &scene.options).unwrap());
+    let small = Log::open_reader(scene.path(), &scene.options).unwrap();
+    assert_eq!(small.scan_with(&ScanOptions::new()).unwrap().count(), 1);
 }

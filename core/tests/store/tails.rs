@@ -24,6 +24,7 @@ in_each_role!(
     a_tail_continues_if_only_other_messages_are_gone,
     a_tail_continues_if_its_messages_have_only_moved,
     a_tail_fails_if_a_message_between_moved_ones_is_gone,
+    a_tail_fails_if_its_messages_were_deleted_with_their_topic,
     without_strict_tail_a_tail_skips,
 );
 
@@ -278,6 +279,36 @@ fn a_tail_fails_if_a_message_between_moved_ones_is_gone() {
         assert_eq!(count(of_queue(&store, 2, "*")), Ok(2));
         assert_eq!(count(of_topic(&store, cancelled.end_offset(), "*")), Ok(2));
     }
+}
+
+fn a_tail_fails_if_its_messages_were_deleted_with_their_topic() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path(), &[]);
+    let saved = append(&store, "t", "a");
+    let after_all = append(&store, "t", "b");
+    let running = [of_topic(&store, OLDEST, "*"), of_topic(&store, saved, "*")];
+    let of_other_tag = of_topic(&store, saved, "a");
+    assert!(store.delete_topic("t").unwrap());
+    append(&store, "t", "a");
+    let gone = Err(Status::OffsetOutOfRange);
+    let reader = Store::open_reader(directory.path(), &patient_options()).unwrap();
+    for readable in [&**store, &*reader] {
+        assert_eq!(count(of_queue(readable, 1, "*")), gone);
+        assert_eq!(of_topic(readable, saved, "*").map(|_| 0).map_err(|it| it.status()), gone);
+        for (index, offset, filter) in [(0, OLDEST, "*"), (1, saved, "a"), (2, after_all, "*")] {
+            assert_eq!(count(of_queue(readable, index, filter)), Ok(1));
+            assert_eq!(count(of_topic(readable, offset, filter)), Ok(1));
+        }
+        let first = of_topic(readable, OLDEST, "*").unwrap().offset();
+        assert_eq!(count(of_topic(readable, first, "*")), Ok(1));
+    }
+    for mut tail in running.map(Result::unwrap) {
+        assert_eq!([count(Ok(&mut tail)), count(Ok(&mut tail))], [gone; 2]);
+    }
+    assert_eq!(count(of_other_tag), Ok(1));
+    fill(&store, "other");
+    remove_all_but_the_last_file(&store);
+    assert_eq!(count(of_topic(&store, saved, "b")), gone);
 }
 
 fn without_strict_tail_a_tail_skips() {

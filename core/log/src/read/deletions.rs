@@ -1,19 +1,24 @@
 //! Reads the deleted topics from `config/topics.json`, where no engine in this process knows them.
 //!
 //! A deletion appends a record, replaces the file, and then signals to readers. So a reader looks
-//! at the file only after the log has grown, after a signal, and once a second.
+//! at the file only after the log has grown, after a signal, and once a second. If the file is
+//! lost, it searches the log for these records once.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use super::{LastLook, LogFollower};
-use crate::commit_log::Deletions;
+use crate::commit_log::{Deletions, FollowLog, Scan};
+use crate::files::codec::QueueKind;
+use crate::files::codec::record::CrcCheck;
 use crate::files::config::deleted::DeletedTopics;
+use crate::files::mapped::MappedFileQueue;
+use crate::filter::Selection;
 use crate::runtime::metrics::RemoteWriter;
-use crate::sys::disk::Disk;
 use crate::sys::sync::Mutex;
-use crate::types::names::{CONFIG_DIRECTORY, TOPICS_FILE};
+use crate::types::names::{CONFIG_DIRECTORY, TIMER_TOPIC, TOPICS_FILE};
+use crate::types::offset::PhysicalOffset;
 
 /// Two files that are written within this time can have the same time of modification.
 const TIME_RESOLUTION: Duration = Duration::from_secs(2);
@@ -21,7 +26,7 @@ const TIME_RESOLUTION: Duration = Duration::from_secs(2);
 /// The deletions that a store has saved.
 #[derive(Debug)]
 pub(super) struct SavedDeletions {
-    disk: Arc<dyn Disk>,
+    log: Arc<MappedFileQueue>,
     store_path: PathBuf,
     /// `None` if this process writes the log. Then no other one can delete a topic.
     follower: Option<Arc<LogFollower>>,
@@ -30,7 +35,8 @@ pub(super) struct SavedDeletions {
 
 #[derive(Debug, Default)]
 struct Known {
-    deleted: Arc<DeletedTopics>,
+    /// `None` before the first look.
+    deleted: Option<Arc<DeletedTopics>>,
     last: LastLook,
     /// The end of the log and the number of signals before the last look. `None` before the first.
     activity: Option<(u64, u32)>,
@@ -49,12 +55,12 @@ struct Version {
 
 impl SavedDeletions {
     pub(super) fn new(
-        disk: &Arc<dyn Disk>,
+        log: &Arc<MappedFileQueue>,
         store_path: &Path,
         follower: Option<&Arc<LogFollower>>,
     ) -> Self {
         Self {
-            disk: Arc::clone(disk),
+            log: Arc::clone(log),
             store_path: store_path.to_owned(),
             follower: follower.cloned(),
             known: Mutex::default(),
@@ -79,13 +85,13 @@ impl SavedDeletions {
                 self.look(&mut known);
             }
         }
-        Arc::clone(&known.deleted)
+        known.deleted.clone().unwrap_or_default()
     }
 
     /// A damaged file must not keep a program from its log. So this then reads the older copy, and
-    /// otherwise keeps what it knows.
+    /// otherwise keeps what it knows, or asks the log.
     fn look(&self, known: &mut Known) {
-        let disk = &*self.disk;
+        let disk = self.log.disk();
         let path = self.store_path.join(CONFIG_DIRECTORY).join(TOPICS_FILE);
         let modified = disk.modified(&path).ok();
         if known.is_settled && known.version.is_some_and(|it| Some(it.modified) == modified) {
@@ -100,9 +106,29 @@ impl SavedDeletions {
         let deleted = version.and_then(|_| DeletedTopics::read(disk, &path));
         known.version = version.filter(|_| deleted.is_some());
         let of_older_copy = || DeletedTopics::read(disk, &path.with_added_extension("bak"));
-        if let Some(deleted) = deleted.or_else(of_older_copy) {
-            known.deleted = Arc::new(deleted);
+        let of_log = || known.deleted.is_none().then(|| self.search_log());
+        if let Some(deleted) = deleted.or_else(of_older_copy).or_else(of_log) {
+            known.deleted = Some(Arc::new(deleted));
         }
+    }
+
+    /// Reads the control records. A store that has any also has their queue.
+    fn search_log(&self) -> DeletedTopics {
+        let mut deleted = DeletedTopics::default();
+        let queue = self.store_path.join(QueueKind::Simple.directory()).join(TIMER_TOPIC);
+        if !self.log.disk().has_directory(&queue) {
+            return deleted;
+        }
+        self.follower.iter().for_each(|follower| follower.look());
+        let controls = Selection { topic: Some(TIMER_TOPIC.to_owned()), ..Selection::default() };
+        Scan::new(&self.log, PhysicalOffset::new(self.log.min_offset()), CrcCheck::Verify)
+            .ending_at(self.log.committed().get())
+            .skipping_damage(&Arc::default())
+            .keeping_damage()
+            .selecting(controls)
+            .map_while(Result::ok)
+            .for_each(|control| deleted.add_record(&control.record()));
+        deleted
     }
 }
 

@@ -53,7 +53,7 @@ impl ReadableLog {
             crc: appender.options.crc_check_on_read(),
             written_by: WrittenBy::ThisProcess(Arc::clone(appender)),
             scans: Arc::default(),
-            deletions: Arc::new(SavedDeletions::new(files.shared_disk(), store_path, None)),
+            deletions: Arc::new(SavedDeletions::new(files, store_path, None)),
             names: Arc::default(),
         }
     }
@@ -62,7 +62,7 @@ impl ReadableLog {
     pub fn of_follower(follower: &Arc<LogFollower>, crc: CrcCheck) -> Self {
         let files = Arc::clone(&follower.log);
         let written_by = WrittenBy::OtherProcess(Arc::clone(follower));
-        let saved = SavedDeletions::new(files.shared_disk(), &follower.store_path, Some(follower));
+        let saved = SavedDeletions::new(&files, &follower.store_path, Some(follower));
         Self {
             files,
             crc,

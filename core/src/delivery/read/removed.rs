@@ -73,7 +73,11 @@ impl Reading {
             }
             // In another process, this looks at the files of the queue again.
             let queue = self.queue(known.topic(), known.queue_id())?.unwrap_or(known);
-            let first = self.end_of_deleted(queue.topic(), queue.queue_id());
+            // A tail of the whole log does not want the messages of deleted topics.
+            let first = match unread.topic {
+                Some(_) => 0,
+                None => self.end_of_deleted(queue.topic(), queue.queue_id()),
+            };
             let gone = first..queue.first_kept(removed.end)?;
             loss = loss.max(self.loss_in_queue(&queue, gone, removed.start, unread.filter)?);
             if loss == Loss::Certain {

@@ -10,6 +10,7 @@ use super::Scan;
 use crate::files::codec::RecordView;
 use crate::files::codec::record::{RecordLayout, sys_flag};
 use crate::files::config::deleted::{DeletedTopics, length_bit};
+use crate::runtime::error::Result;
 use crate::types::names::{LEAST_INTERNAL_TOPIC_BYTES, is_internal_topic};
 
 /// The system flag that the transaction types "prepared" and "rollback" have, and no other.
@@ -23,6 +24,17 @@ pub trait Deletions: std::fmt::Debug + Send + Sync {
     /// Can be a second old, if that saves system calls.
     fn recent(&self) -> Arc<DeletedTopics> {
         self.now()
+    }
+}
+
+/// Fails unless a tail at a physical offset may leave out the messages of the deleted topics.
+type CheckDeleted = dyn FnMut(&DeletedTopics, u64) -> Result<()> + Send + Sync;
+
+pub(super) struct MayPassDeleted(Box<CheckDeleted>);
+
+impl std::fmt::Debug for MayPassDeleted {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("MayPassDeleted")
     }
 }
 
@@ -74,11 +86,30 @@ impl Scan {
         self.hidden = Hidden::new(false, self.hidden.deleted.take());
     }
 
-    /// Also hides the topics that were deleted since the scan began.
+    /// Makes a new tail ask before it leaves out the messages of deleted topics. It asks now, too.
+    #[doc(hidden)]
+    pub fn checking_deletions(mut self, may_pass: Box<CheckDeleted>) -> Result<Self> {
+        self.may_pass_deleted = Some(MayPassDeleted(may_pass));
+        self.hide_deleted().map(|()| self)
+    }
+
+    /// Also hides the topics that were deleted since the scan began, or fails.
+    #[inline]
+    pub(super) fn hide_deleted(&mut self) -> Result<()> {
+        let Some(deletions) = &self.deletions else { return Ok(()) };
+        let deleted = deletions.recent();
+        if let Some(MayPassDeleted(may_pass)) = &mut self.may_pass_deleted {
+            may_pass(&deleted, self.cursor.position)?;
+        }
+        self.hidden = Hidden::new(self.hidden.has_internal, Some(deleted));
+        Ok(())
+    }
+
+    /// Like [`Self::hide_deleted`], but leaves it to the next step to fail.
     #[inline]
     pub(super) fn look_for_deletions(&mut self) {
-        if let Some(deletions) = &self.deletions {
-            self.hidden = Hidden::new(self.hidden.has_internal, Some(deletions.recent()));
+        if self.hide_deleted().is_err() {
+            self.allowed_to = 0;
         }
     }
 }

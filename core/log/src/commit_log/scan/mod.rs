@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 pub use self::batches::{Filled, FirstMessage, Sink};
 pub use self::commit::SavePosition;
 pub use self::hidden::Deletions;
-use self::hidden::Hidden;
+use self::hidden::{Hidden, MayPassDeleted};
 use self::jumps::Jumps;
 pub(crate) use self::locator::LEAST_CREDIT_BYTES;
 pub use self::locator::{Direction, Locator};
@@ -148,6 +148,8 @@ pub struct Scan {
     follower: Option<Arc<dyn FollowLog>>,
     /// `None` if the scan fails whenever retention removes the next file.
     may_pass_removed: Option<MayPassRemoved>,
+    /// `None` if the scan leaves out the messages of deleted topics in any case.
+    may_pass_deleted: Option<MayPassDeleted>,
     /// Decides which records are returned. `None` for all.
     wanted: Option<Wanted>,
     hidden: Hidden,
@@ -224,6 +226,7 @@ impl Scan {
             on_boundary: false,
             follower: None,
             may_pass_removed: None,
+            may_pass_deleted: None,
             wanted: None,
             hidden: Hidden::default(),
             deletions: None,
@@ -444,7 +447,7 @@ impl Scan {
         self.progress.move_to(self.cursor.position, &self.queue);
         let end = self.readable_end().min(self.until);
         if self.cursor.position < end {
-            self.look_for_deletions();
+            self.hide_deleted()?;
             self.allowed_to = self.jump_forwards(end).min(self.progress.due_at());
             return Ok(true);
         }

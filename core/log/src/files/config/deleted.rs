@@ -11,6 +11,7 @@ use super::file::MAX_STATE_FILE_BYTES;
 use super::{NOTES, json};
 use crate::collections::{OrderedMap, json_object};
 use crate::files::codec::RecordView;
+use crate::files::codec::properties::{PROPERTY_CONTROL_KIND, PROPERTY_DELETES};
 use crate::sys::disk::Disk;
 
 /// For each topic, the queue offset at which each of its queues ended.
@@ -81,6 +82,22 @@ impl DeletedTopics {
         self.topics.insert(topic.to_owned(), Deletion { ends, log_end });
     }
 
+    /// Adds the deletion that a control record tells of, if it does. The records come in the order
+    /// of the log. `docs/internals/formats.md` has the list in their body.
+    pub(crate) fn add_record(&mut self, control: &RecordView<'_>) {
+        let has = |name| control.property(name).is_some();
+        if !has(PROPERTY_DELETES) || !has(PROPERTY_CONTROL_KIND) {
+            return;
+        }
+        let list: Value = serde_json::from_slice(control.body()).unwrap_or_default();
+        let end_of =
+            |queue: &Value| Some((queue[0].as_i64()?.try_into().ok()?, queue[2].as_u64()?));
+        let queues = list[4].as_array().filter(|queues| !queues.is_empty());
+        if let Some((topic, queues)) = list[0].as_str().zip(queues) {
+            self.insert(topic, queues.iter().filter_map(end_of).collect(), list[1].as_u64());
+        }
+    }
+
     /// Lowers the ends of queues and of a log that now end earlier, as after a rebuild. Otherwise
     /// new messages would be taken for deleted. Returns whether it has lowered one.
     pub fn fit(&mut self, end_of: &dyn Fn(&str, i32) -> u64, log_end: u64) -> bool {
@@ -136,9 +153,15 @@ impl DeletedTopics {
         })
     }
 
+    /// The physical offset at which the log ended when a topic was last deleted.
+    #[must_use]
+    pub fn log_end_of(&self, topic: &str) -> Option<u64> {
+        self.find(topic.as_bytes())?.log_end
+    }
+
     /// Whether a topic was deleted after the job with this physical offset was appended.
     #[must_use]
     pub fn has_job(&self, topic: &str, physical_offset: u64) -> bool {
-        self.find(topic.as_bytes()).and_then(|it| it.log_end) > Some(physical_offset)
+        self.log_end_of(topic) > Some(physical_offset)
     }
 }
