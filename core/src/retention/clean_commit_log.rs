@@ -33,6 +33,7 @@ pub(crate) fn start_clean_commit_log(
     let keeps_jobs = options.retention_rule == RetentionRule::Jobs;
     cleaner.begin();
     cleaner.let_appends_wait(!cleaner.is_near_limit());
+    cleaner.let_appends_wait_behind_names(true);
     let signal = Arc::clone(cleaner.signal());
     let body = move |signal: &Signal| {
         let mut round_at = Instant::now() + interval;
@@ -45,10 +46,12 @@ pub(crate) fn start_clean_commit_log(
             }
             if signal.is_stopped() {
                 cleaner.let_appends_wait(false);
+                cleaner.let_appends_wait_behind_names(false);
                 return;
             }
             let begin = Instant::now();
             let was_near_limit = cleaner.is_near_limit();
+            let names_had_passed = cleaner.have_names_passed() == Some(true);
             let removed = if begin < round_at {
                 cleaner.extra_pass(|| signal.rest(pause))
             } else {
@@ -58,12 +61,31 @@ pub(crate) fn start_clean_commit_log(
             };
             let can_free = removed.as_ref().is_ok_and(|it| it.files > 0 || !was_near_limit);
             let may_be_awaited = cleaner.let_appends_wait(can_free);
+            let may_await_names =
+                removed.as_ref().is_ok_and(|it| it.files > 0 || !names_had_passed);
+            cleaner.let_appends_wait_behind_names(may_await_names);
             let rest = rest_after(removed, begin, keeps_jobs);
-            signal.rest(if may_be_awaited { rest.min(SHORT_REST) } else { rest });
+            if may_be_awaited {
+                signal.rest(rest.min(SHORT_REST));
+            } else if may_await_names && cleaner.have_names_passed().is_some() {
+                rest_until_names_pass(&cleaner, signal, rest);
+            } else {
+                signal.rest(rest);
+            }
         }
     };
     let on_panic = |message: String| tracing::error!(message, "cairn-clean panicked");
     ServiceThread::start("cairn-clean", signal, body, on_panic)
+}
+
+/// Pauses while a name keeps the oldest file, but at most so long.
+fn rest_until_names_pass(cleaner: &Cleaner, signal: &Signal, mut left: Duration) {
+    while !signal.rest(left.min(SHORT_REST))
+        && left > SHORT_REST
+        && cleaner.have_names_passed() == Some(false)
+    {
+        left = left.saturating_sub(SHORT_REST);
+    }
 }
 
 /// How long the service pauses after a pass that began at this time. Logs its error.

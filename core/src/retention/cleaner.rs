@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use cairnlog_log::RemovedFiles;
-use cairnlog_log::internals::{Caller, Removal};
+use cairnlog_log::internals::{Caller, Followed, Removal};
 
 use super::CleanerParts;
 use super::age::NewestTime;
@@ -262,6 +262,23 @@ impl Cleaner {
         let waits = can_free && rules.only_for_room && rules.has_extra_passes;
         writer.space.set_can_free_log(waits);
         waits
+    }
+
+    /// Like [`Self::let_appends_wait`], for the appends that find that all names have passed the
+    /// oldest file. A commit does not wake the cleaner, because another process can make it.
+    pub(super) fn let_appends_wait_behind_names(&self, can_free: bool) {
+        let CleanerParts { writer, rules, .. } = &self.parts;
+        writer.space.set_can_free_behind_names(can_free && rules.has_extra_passes);
+    }
+
+    /// Whether the log has a limit, and all names have passed its oldest file. `None` if no name
+    /// counts.
+    pub(super) fn have_names_passed(&self) -> Option<bool> {
+        match self.parts.writer.log.oldest_followed()? {
+            Followed::ByNobody => None,
+            Followed::Passed => Some(true),
+            Followed::Needed(_) => Some(false),
+        }
     }
 
     /// The physical offset before which the master has removed its files, if this slave has the

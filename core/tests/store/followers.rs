@@ -17,6 +17,7 @@ in_each_role!(
     remove_consumed_waits_for_a_name,
     the_rule_jobs_waits_for_a_name,
     a_refused_append_names_the_follower,
+    the_first_append_after_a_commit_gets_the_room_that_it_frees,
     a_log_without_queues_is_freed_behind_its_names,
     a_named_size_overtakes_a_name,
     a_backup_has_the_names,
@@ -112,8 +113,21 @@ fn a_refused_append_names_the_follower() {
     work(&store, count);
     store.remove_expired().unwrap();
     assert_eq!(fill_until_uplink_refuses(&store), 0);
-    assert_eq!(forward(&store, 1000).len(), count);
-    wait_until(|| store.append(&Message::new("t", &BODY)).is_ok());
+}
+
+fn the_first_append_after_a_commit_gets_the_room_that_it_frees() {
+    for preset in [&[][..], &[("preset", "jobs")]] {
+        let directory = tempfile::tempdir().unwrap();
+        let limit = [("when_full", "refuse"), ("max_total_bytes", "256K")];
+        let store = open(directory.path(), &[preset, &limit].concat());
+        forward(&store, 0);
+        for _ in 0..3 {
+            let count = fill_until_uplink_refuses(&store);
+            assert!(count > 40, "{preset:?}: {count}");
+            work(&store, count);
+            assert_eq!(forward(&store, 1000).len(), count);
+        }
+    }
 }
 
 fn a_log_without_queues_is_freed_behind_its_names() {

@@ -64,7 +64,7 @@ impl Appender {
     }
 
     /// What the names say about the oldest file. `None` if its removal does not depend on them.
-    fn oldest_followed(&self) -> Option<Followed> {
+    pub(crate) fn oldest_followed(&self) -> Option<Followed> {
         let log = self.commit_log.files();
         let depends = self.options.deletes_behind_followers()
             || self.options.retention_rule == RetentionRule::Jobs;
@@ -84,11 +84,12 @@ impl Appender {
 
     /// Whether retention is about to free the log.
     fn can_free_log(&self) -> bool {
-        if self.options.deletes_behind_followers() {
-            // The cleaner can have removed the file since the look at the size.
-            return matches!(self.oldest_followed(), Some(Followed::Passed)) || !self.is_log_full();
-        }
+        let follows_names =
+            self.options.deletes_behind_followers() || self.space.can_free_behind_names();
         self.space.can_free_log()
+            || follows_names && matches!(self.oldest_followed(), Some(Followed::Passed))
+            // The cleaner can have removed the file since the look at the size.
+            || !self.is_log_full()
     }
 
     /// Returns whether the log is within its limit. Waits while retention deletes the finished

@@ -12,6 +12,7 @@ use crate::append::{
 use crate::commit_log::RecordBuilder;
 use crate::files::mapped::MappedFileQueue;
 use crate::flush::Completions;
+use crate::followers::Followed;
 use crate::removal::Remover;
 use crate::runtime::error::Result;
 use crate::runtime::replica_acks::ReplicaAcks;
@@ -67,6 +68,12 @@ impl Log {
     /// Whether the log has reached the limit at which it refuses appends.
     pub fn is_log_full(&self) -> bool {
         self.appender.is_log_full()
+    }
+
+    /// What the names say about the oldest file. `None` unless the log has a limit at which it
+    /// refuses appends, and the removal of that file depends on them.
+    pub fn oldest_followed(&self) -> Option<Followed> {
+        (self.appender.max_log_bytes > 0).then(|| self.appender.oldest_followed())?
     }
 
     /// Whether this is a forked child of the process that has opened the log.

@@ -12,6 +12,8 @@ pub(super) struct Demand {
     was_full: AtomicBool,
     /// Whether retention runs, and is not known to have only unfinished jobs to delete.
     can_free_log: AtomicBool,
+    /// Whether retention runs, and has not yet failed to delete a file that all names have passed.
+    can_free_behind_names: AtomicBool,
 }
 
 /// Whether a store with the rule `jobs` is about to refuse appends on this disk.
@@ -54,6 +56,15 @@ impl SpaceAccount {
 
     pub(crate) fn can_free_log(&self) -> bool {
         self.demand.can_free_log.load(Ordering::Relaxed)
+    }
+
+    /// Like [`Self::set_can_free_log`], for the case that all names have passed the oldest file.
+    pub fn set_can_free_behind_names(&self, can_free: bool) {
+        self.demand.can_free_behind_names.store(can_free, Ordering::Relaxed);
+    }
+
+    pub(crate) fn can_free_behind_names(&self) -> bool {
+        self.demand.can_free_behind_names.load(Ordering::Relaxed)
     }
 }
 
