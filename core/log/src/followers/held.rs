@@ -26,6 +26,8 @@ pub(crate) struct HeldName {
     path: PathBuf,
     /// The `until_time` of the scan.
     until_ms: Option<i64>,
+    /// Whether the scan skips damage.
+    skips_damage: bool,
     origin: Origin,
     /// `None` once the name is released.
     file: Mutex<Option<LockedName>>,
@@ -34,7 +36,7 @@ pub(crate) struct HeldName {
 /// The open file of a name.
 #[derive(Debug)]
 struct LockedName {
-    _lock: FileLock,
+    lock: FileLock,
     file: Box<dyn DiskFile>,
     /// The last slot that was read or written, or why the file has none.
     saved: Result<Saved>,
@@ -63,7 +65,7 @@ impl LockedName {
             if let Some(file) = file.filter(|_| lock.is_at(path)) {
                 return match Saved::read(&*file, path) {
                     Err(error) if error.status() != Status::Corruption => Err(error),
-                    saved => Ok(Some(Self { _lock: lock, file, saved })),
+                    saved => Ok(Some(Self { lock, file, saved })),
                 };
             }
         }
@@ -76,6 +78,7 @@ impl HeldName {
         log: &Arc<MappedFileQueue>,
         name: &str,
         until_ms: Option<i64>,
+        skips_damage: bool,
     ) -> Result<Self> {
         let path = path_of(log, name)?;
         let file = loop {
@@ -84,7 +87,14 @@ impl HeldName {
                 None => create(log.disk(), &directory_of(log)?, &path)?,
             }
         };
-        Ok(Self { log: Arc::clone(log), path, until_ms, origin: Origin::here(), file })
+        Ok(Self {
+            log: Arc::clone(log),
+            path,
+            until_ms,
+            skips_damage,
+            origin: Origin::here(),
+            file,
+        })
     }
 
     /// Deletes a name that no scan holds. Returns false if there is none.
@@ -95,11 +105,11 @@ impl HeldName {
     }
 
     /// The committed offset, or `None` if the name is new. Fails unless a scan can continue there.
-    pub(crate) fn committed(&self, skips_damage: bool) -> Result<Option<PhysicalOffset>> {
+    pub(crate) fn committed(&self) -> Result<Option<PhysicalOffset>> {
         let Some(position) = self.with_file(&mut |locked| locked.saved.clone())?.position else {
             return Ok(None);
         };
-        match position.check_can_continue(&self.log, &self.path, skips_damage) {
+        match position.check_can_continue(&self.log, &self.path, self.skips_damage) {
             // The scan reports lost files, or skips them.
             Err(error) if error.status() != Status::MissingFile => Err(error),
             _ => Ok(Some(PhysicalOffset::new(position.offset))),
@@ -166,7 +176,7 @@ impl SavePosition for HeldName {
             // A commit whose sync has failed can have written one slot. Recovery writes two.
             let is_rewritten = Saved::read(&*locked.file, path)
                 .is_ok_and(|found| found.sequence.saturating_sub(last.sequence) > 1);
-            if is_rewritten || locked.file.is_removed().or_fail("cannot read", path)? {
+            if is_rewritten || !locked.lock.is_at(path) {
                 let what = "the log was cut or replaced while this scan was open";
                 let error = Error::new(Status::Corruption, what).at_path(path);
                 return Err(error.advise("open the reader and the scan again"));

@@ -44,7 +44,8 @@ impl ReadableLog {
             let what = "a reverse scan cannot have a name, because a name follows the log";
             return Err(Error::new(Status::InvalidArgument, what));
         }
-        let held = Arc::new(HeldName::take(self.files_now()?, name, options.until_time)?);
+        let skips = options.on_damage == OnDamage::Skip;
+        let held = Arc::new(HeldName::take(self.files_now()?, name, options.until_time, skips)?);
         self.look_now();
         let scan = match options.from_offset {
             Some(from) => self.begin_name_at(&held, from, options)?,
@@ -57,13 +58,13 @@ impl ReadableLog {
     }
 
     fn continue_name(&self, held: &Arc<HeldName>, options: &ScanOptions<'_>) -> Result<Scan> {
-        let Some(from) = held.committed(options.on_damage == OnDamage::Skip)? else {
+        let Some(from) = held.committed()? else {
             return self.begin_name_at(held, PhysicalOffset::default(), options);
         };
         let scan = self.scan_holding(held, from, options)?;
         if scan.offset() > from {
             // 0 stands for the oldest message, but a name must not miss what was just removed.
-            held.committed(options.on_damage == OnDamage::Skip)?;
+            held.committed()?;
         }
         Ok(scan)
     }
@@ -81,7 +82,7 @@ impl ReadableLog {
             // A removal that has begun before does not know of this position.
             self.files_now()?.store_path.iter().for_each(|store_path| wait_for_removal(store_path));
             self.look_now();
-            match held.committed(options.on_damage == OnDamage::Skip) {
+            match held.committed() {
                 Err(error) if error.status() == Status::OffsetOutOfRange && from.get() == 0 => {}
                 committed => return committed.map(|_| scan),
             }

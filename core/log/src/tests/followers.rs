@@ -357,3 +357,19 @@ fn a_new_name_does_not_begin_in_a_file_that_is_being_removed() {
     });
     assert_eq!(reader.scan_with(&late).unwrap().offset().get(), SEGMENT);
 }
+
+#[test]
+fn a_commit_fails_after_the_store_was_moved_away() {
+    let scene = scene();
+    let log = scene.open().unwrap();
+    append(&log, "a b");
+    log.close().unwrap();
+    let reader = reader(&scene);
+    let mut scan = reader.scan_with(&uplink()).unwrap();
+    assert_eq!(take(&mut scan, 2), "a b");
+    let restored = scene.copy();
+    let aside = tempfile::tempdir().unwrap();
+    fs::rename(scene.path(), aside.path().join("old")).unwrap();
+    fs::rename(restored.path(), scene.path()).unwrap();
+    assert_eq!(scan.commit().unwrap_err().status(), Status::Corruption);
+}

@@ -25,7 +25,7 @@ impl Scan {
     /// - [`Status::InvalidArgument`]: the scan has no name.
     /// - [`Status::StoreClosed`], [`Status::Forked`]: its store is not open in this process.
     /// - [`Status::Corruption`]: a repair has cut the log since the scan began, or its file was
-    ///   deleted. Open the reader and the scan again.
+    ///   deleted or moved away, as by a restore. Open the reader and the scan again.
     /// - [`Status::Io`]: the file of the name cannot be written.
     pub fn commit(&self) -> Result<()> {
         self.commit_at(self.offset())
