@@ -219,10 +219,11 @@ fn plan(command: &Retain, options: &StoreOptions) -> Result<Report, Failure> {
     let before = PhysicalOffset::new(command.before.unwrap_or(0));
     let files = removable_files(command, &reader, before, options)?;
     let end = files.last().map(|last| last.start_offset.get() + last.size_bytes);
-    let losses = match end {
+    let mut losses = match end {
         Some(end) if options.consume_queue_enable => missed::plan(&command.dir, &reader, end)?,
         _ => Losses::default(),
     };
+    end.map_or(Ok(()), |end| losses.add_followers(&reader, end))?;
     Ok(Report {
         dry_run: true,
         files: files.len() as u64,

@@ -62,6 +62,8 @@ fn retain_warns_of_the_name_that_it_overtakes() {
     let arguments = ["append", &store, "-t", "T", "--segment-size", "64K"];
     stdout_of(&run_with_input(&arguments, "a reading\n".repeat(2000).as_bytes()));
     named(&store, &["--max", "1"]);
+    let planned = stdout_of(&run(&["retain", &store, "--max-bytes", "100K", "--dry-run"]));
+    assert!(planned.contains("follower uplink would miss messages"), "{planned}");
     let retained = run(&["retain", &store, "--max-bytes", "100K"]);
     assert!(stderr(&retained).contains("follower uplink"), "{}", stderr(&retained));
     assert_eq!(listed(&store)[0]["state"], "overtaken");

@@ -1,14 +1,16 @@
-//! Messages that retention deletes before a group has consumed them, and deleted dead letters.
+//! Messages that retention deletes before a group or a follower has got them, and deleted dead
+//! letters.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use cairnlog::{
-    ConsumerOffsets, ReadRequest, ReadableStore, Status, Store, StoreOptions, StoreReader,
+    ConsumerOffsets, FollowerInfo, ReadRequest, ReadableStore, Status, Store, StoreOptions,
+    StoreReader,
 };
 use serde::Serialize;
 
-use crate::failure::Failure;
+use crate::failure::{Failure, Outcome};
 use crate::formats::partition_point;
 use crate::plural::counted;
 use crate::queues::range_in_files;
@@ -17,11 +19,14 @@ use crate::rocketmq::DEAD_LETTER_TOPIC_PREFIX;
 /// The prefix of RocketMQ's own groups.
 const SYSTEM_GROUP_PREFIX: &str = "CID_RMQ_SYS_";
 
-/// The messages that groups lose.
+/// The messages that groups and followers lose.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Losses {
     missed: Vec<Missed>,
     dead_letters: Vec<DeadLetters>,
+    /// The names of followers, only in a dry run. Otherwise the store warns of them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    overtaken: Vec<String>,
 }
 
 /// The number of messages in one queue that a group misses.
@@ -51,7 +56,21 @@ impl Losses {
         let dead = self.dead_letters.iter().map(move |DeadLetters { group, messages }| {
             format!("group {group} {loses} {messages} dead letters")
         });
-        missed.chain(dead)
+        let overtaken =
+            self.overtaken.iter().map(move |name| format!("follower {name} {misses} messages"));
+        missed.chain(dead).chain(overtaken)
+    }
+
+    /// Adds the followers that would be overtaken if the log began at the physical offset `after`.
+    pub(super) fn add_followers(&mut self, reader: &StoreReader, after: u64) -> Outcome {
+        for FollowerInfo { name, offset, .. } in reader.followers()? {
+            // The rest of a file can be padding.
+            let has_passed = reader.read_log(offset, 1, usize::MAX).is_ok_and(|next| {
+                next.messages().iter().all(|message| message.physical_offset().get() >= after)
+            });
+            self.overtaken.extend((offset.get() < after && !has_passed).then_some(name));
+        }
+        Ok(())
     }
 }
 
@@ -106,7 +125,7 @@ impl Positions {
             }
         }
         let dead = dead.into_iter().map(|(group, messages)| DeadLetters { group, messages });
-        Ok(Losses { missed, dead_letters: dead.collect() })
+        Ok(Losses { missed, dead_letters: dead.collect(), overtaken: Vec::new() })
     }
 }
 
