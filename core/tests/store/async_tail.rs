@@ -11,7 +11,7 @@ use std::time::Duration;
 use cairnlog::{AsyncTail, Filter, Message, QueueOffset, Store};
 use futures_core::Stream;
 
-use crate::common::{LONG, patient_options};
+use crate::common::{LONG, patient_options, wait_until};
 use crate::roles::TestStore;
 
 in_each_role!(
@@ -276,8 +276,7 @@ fn a_waker_that_polls_at_once_blocks_nothing() {
     for number in 0..500 {
         append(&store, 0, &number.to_string());
     }
-    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
+    wait_until(|| inline.seen.load(Ordering::Relaxed) == 500);
     store.close().unwrap();
     inline.tail.lock().unwrap().take();
-    assert_eq!(inline.seen.load(Ordering::Relaxed), 500);
 }
