@@ -81,13 +81,15 @@ impl KeyKind {
     }
 }
 
-/// Whether a stored record has this topic and key, and may have been stored in this time.
+/// Whether a stored record has this topic and key, and may have been stored in this time. The key
+/// index also has prepared records, which are no messages.
 pub(super) fn has_key(record: &RecordView<'_>, query: &KeyQuery<'_>, kind: KeyKind) -> bool {
     let packed = || match kind {
         KeyKind::Any | KeyKind::OfRecord => None,
         KeyKind::OwnId | KeyKind::InPlaceOfId => kind.packed(record, query.key, usize::MAX).ok()?,
     };
-    record.may_be_stored_within(query.begin_ms, query.end_ms, query.now_ms)
+    record.is_queued()
+        && record.may_be_stored_within(query.begin_ms, query.end_ms, query.now_ms)
         && record.topic() == query.topic
         && record.is_found_by(query.key)
         && packed().map_or_else(|| kind.counts_in(record, query.key), |found| !found.is_empty())
