@@ -274,7 +274,8 @@ portable: venv
 
 # Compares cairnlog with stock RocketMQ in random queries, and hands stores to brokers and back.
 # One of them has JOBS=200000 delayed jobs. PIECE=languages is the smallest piece: RocketMQ reads
-# the stores of every language, and continues one.
+# the stores of every language, and continues one. In PIECE=frames, the programs zstd and lz4 read
+# compressed bodies.
 compat: python-package stock-judge
 	$(pytest)
 

@@ -360,7 +360,10 @@ typedef int32_t cairn_append_lock;
 #endif // __STDC_VERSION__ >= 202311L
 #endif // __cplusplus
 
-// How an append compresses a body. RocketMQ's clients read both methods from version 4.9.4 on.
+// How an append compresses a body.
+//
+// RocketMQ's client in Java reads both methods from version 4.9.4 on. Most of its other clients
+// read neither, and some of them give the program the compressed bytes without an error.
 enum cairn_compression
 #if defined(__cplusplus) || __STDC_VERSION__ >= 202311L
   : int32_t
@@ -2232,7 +2235,8 @@ void cairn_queue_free(struct cairn_queue *queue);
 struct cairn_batch_items *cairn_batch_items_new(void);
 
 // Adds a message, with a copy of its body and properties. `properties` has the stored form: name,
-// byte 0x01, value, byte 0x02, and so on. It can be empty.
+// byte 0x01, value, byte 0x02, and so on. It can be empty. To give a tag and keys through fields, call
+// `cairn_store_add_to_batch` or `cairn_store_add_to_pack`.
 //
 // Gives `CAIRN_STATUS_BATCH_ILLEGAL` for more than 2147483647 bytes of body or 32767 bytes of
 // properties, and for properties that ask for a delay: a batch cannot be delayed. You can pass the

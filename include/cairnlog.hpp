@@ -218,7 +218,7 @@ template <typename Pairs> OwnedOptions store_options(const Pairs &options) {
 // A message to append. It refers to its texts, so they must exist until the append returns.
 struct Message {
     std::string_view topic;
-    std::string_view body;
+    std::string_view body = {};
     std::string_view tag = {};
     std::vector<std::string_view> keys = {};
     std::vector<std::pair<std::string_view, std::string_view>> properties = {};
@@ -328,13 +328,25 @@ public:
     }
 
     cairn_append_result append_packed(cairn_compression compression) const {
-        const cairn_message shared = this->shared();
-        cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
-        run(cairn_store_append_packed, store_, &shared, bytes(), compression, &result);
-        return result;
+        return append_packed(shared(), compression);
+    }
+
+    cairn_append_result append_packed_as(const Message &pack, cairn_compression compression) const {
+        GivenMessage lent(pack);
+        if (pack.queue_id == CAIRN_ANY_QUEUE) {
+            lent.given.queue_id = queue_id_;
+        }
+        return append_packed(lent.given, compression);
     }
 
 private:
+    cairn_append_result append_packed(const cairn_message &pack,
+                                      cairn_compression compression) const {
+        cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
+        run(cairn_store_append_packed, store_, &pack, bytes(), compression, &result);
+        return result;
+    }
+
     cairn_message shared() const {
         if (bytes().length == 0) {
             throw Error(CAIRN_STATUS_BATCH_ILLEGAL, "the batch has no message");
@@ -1238,8 +1250,8 @@ public:
         return batch.append();
     }
 
-    // Appends messages as one compressed message: a pack. They are as for append_batch. A cursor
-    // with `unpack` returns them one by one. Consumers get the pack, which has no tag and no keys.
+    // Appends messages as one compressed message: a pack. They are as for append_batch, so each has
+    // its own tag, keys and properties. Consumers get the pack as one message.
     template <typename Range = std::initializer_list<Message>>
     cairn_append_result append_packed(const Range &messages,
                                       cairn_compression compression = CAIRN_COMPRESSION_ZSTD) {
@@ -1248,6 +1260,18 @@ public:
             batch.add(message);
         }
         return batch.append_packed(compression);
+    }
+
+    // Like append_packed, for a pack with fields of its own: those of `pack`, such as keys, a delay
+    // or a unique key. It needs the topic of the messages. Its body and compression are ignored.
+    template <typename Range = std::initializer_list<Message>>
+    cairn_append_result append_packed_as(const Message &pack, const Range &messages,
+                                         cairn_compression compression = CAIRN_COMPRESSION_ZSTD) {
+        detail::GivenBatch batch(get(), detail::GivenBatch::Kind::pack);
+        for (const Message &message : messages) {
+            batch.add(message);
+        }
+        return batch.append_packed_as(pack, compression);
     }
 
     // Appends a pack with one message for each body in a container.

@@ -27,6 +27,7 @@ WITH_STOCK = [
 # The first pattern that matches a file gives its part. A name in braces is a parameter of the test.
 PARTS_OF_FILES = {
     "rocketmq/test_compat.py": "compat.languages",
+    "rocketmq/test_frames.py": "compat.frames",
     "rocketmq/test_languages.py": "compat.languages",
     "rocketmq/test_stock_backup.py": "compat.languages",
     "rocketmq/test_stock_handover.py": "compat.handover",

@@ -183,8 +183,9 @@ pub(crate) struct Append {
     pub(crate) compression: Option<Compression>,
     /// Store many lines as one compressed message, which `cat --unpack` takes apart
     ///
-    /// A pack has the lines that were read together, so those of a slow pipe do not wait. Consumers
-    /// get a pack as one message. With --acks and --ids, each line has the position of its pack.
+    /// A pack has the lines that were read together, so those of a slow pipe do not wait. A line
+    /// that comes alone is stored as an ordinary message, which is smaller. Consumers get a pack as
+    /// one message. With --acks and --ids, each line has the position of its pack.
     #[arg(long, value_name = "lz4|zstd", conflicts_with_all = ["compression", "format", "queues",
           "key_separator", "every", "unique_key", "debounce_key", "if_queue_offset", "inflight"])]
     pub(crate) pack: Option<Compression>,

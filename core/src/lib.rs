@@ -128,7 +128,7 @@ pub use cairnlog_log::{BorrowedMessage, Filled, FirstMessage, SavePosition, Sink
 pub use backup::{BackupReport, backup, backup_with_progress};
 pub use cairnlog_log::internals::{Entries, LogEntry};
 #[doc(hidden)]
-pub use cairnlog_log::{BatchEncoder, Input, note_place};
+pub use cairnlog_log::{BatchEncoder, Buffer, Input, add_batch_item, note_place};
 pub use cairnlog_log::{encode_batch, encode_batch_item};
 #[doc(hidden)]
 pub use delivery::delay::check_local_time_zone;

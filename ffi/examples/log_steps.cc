@@ -47,6 +47,12 @@ static void pack_and_unpack(cairnlog::Store &store) {
     for (auto cursor = store.cursor(one_by_one); cursor.next();) {
         std::println("{}", cursor.body());
     }
+
+    const std::vector<cairnlog::Message> alarms = {
+        {.topic = "alarms", .body = "too hot", .tag = "urgent", .keys = {"oven"}},
+        {.topic = "alarms", .body = "door open", .keys = {"fridge"}},
+    };
+    store.append_packed_as({.topic = "alarms", .keys = {"kitchen"}}, alarms);
 }
 
 static void write_and_replay(const std::string &directory) {

@@ -29,8 +29,15 @@ int main(int argc, char **argv) {
     must(cairn_store_open_with(cairn_str_from(argv[1]), small, &store, &error), &error);
 
     cairn_batch_items *items = cairn_batch_items_new();
-    must(cairn_batch_items_add(items, 0, CAIRN_BYTES("20 pears"), CAIRN_BYTES(""), &error), &error);
-    must(cairn_batch_items_add(items, 0, CAIRN_BYTES("3 plums"), CAIRN_BYTES(""), &error), &error);
+    cairn_message pears = CAIRN_MESSAGE("orders", "20 pears");
+    cairn_str customer = CAIRN_STR("ada");
+    pears.tag = CAIRN_STR("new");
+    pears.keys = &customer;
+    pears.key_count = 1;
+    must(cairn_store_add_to_pack(store, items, &pears, &error), &error);
+    cairn_message plums = CAIRN_MESSAGE("orders", "3 plums");
+    must(cairn_store_add_to_pack(store, items, &plums, &error), &error);
+
     cairn_message pack = CAIRN_MESSAGE("orders", "");
     cairn_bytes all = cairn_batch_items_bytes(items);
     cairn_compression zstd = CAIRN_COMPRESSION_ZSTD;

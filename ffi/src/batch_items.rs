@@ -1,6 +1,9 @@
 //! Encodes a batch as a client does, one item after the other.
 
-use engine::{ANY_QUEUE, BatchEncoder, Input, Message, Result, encode_batch_item, note_place};
+use engine::{
+    ANY_QUEUE, BatchEncoder, Buffer, Input, Message, Result, add_batch_item, encode_batch_item,
+    note_place,
+};
 
 use crate::boundary;
 use crate::error::cairn_error;
@@ -12,7 +15,7 @@ use crate::text::cairn_bytes;
 /// Messages in the encoding of RocketMQ's clients, for `cairn_store_append_batch` and
 /// `cairn_store_append_packed`.
 pub struct cairn_batch_items {
-    bytes: Vec<u8>,
+    bytes: Buffer,
     /// The topic and the queue that its messages have named.
     place: Option<(String, i32)>,
 }
@@ -21,13 +24,14 @@ pub struct cairn_batch_items {
 #[unsafe(no_mangle)]
 pub extern "C" fn cairn_batch_items_new() -> *mut cairn_batch_items {
     value!(std::ptr::null_mut(), {
-        let items = cairn_batch_items { bytes: Vec::new(), place: None };
+        let items = cairn_batch_items { bytes: Buffer::for_items(), place: None };
         Some(Box::into_raw(Box::new(items)))
     })
 }
 
 /// Adds a message, with a copy of its body and properties. `properties` has the stored form: name,
-/// byte 0x01, value, byte 0x02, and so on. It can be empty.
+/// byte 0x01, value, byte 0x02, and so on. It can be empty. To give a tag and keys through fields, call
+/// `cairn_store_add_to_batch` or `cairn_store_add_to_pack`.
 ///
 /// Gives `CAIRN_STATUS_BATCH_ILLEGAL` for more than 2147483647 bytes of body or 32767 bytes of
 /// properties, and for properties that ask for a delay: a batch cannot be delayed. You can pass the
@@ -110,17 +114,18 @@ unsafe fn add_message(
             Some((topic, ANY_QUEUE)) => (topic.as_str(), message.queue_id),
             Some((topic, queue_id)) => (topic.as_str(), *queue_id),
         };
-        let mut encoder = BatchEncoder::exact(Message::new(topic, &[]).queue_id(queue_id));
-        encoder.add(message)?;
-        Ok((encoder.into_items(), (topic.to_owned(), queue_id)))
+        BatchEncoder::exact(Message::new(topic, &[]).queue_id(queue_id)).share(message)?;
+        add_batch_item(&mut items.bytes, message)?;
+        let grown = before..items.bytes.len();
+        writer.check_growth(input, grown).inspect_err(|_| items.bytes.truncate(before))?;
+        if items.place.as_ref().is_none_or(|(_, noted)| *noted != queue_id) {
+            note_place(&mut items.bytes, topic, queue_id);
+            items.place = Some((topic.to_owned(), queue_id));
+        }
+        Ok(())
     };
     // SAFETY: the caller guarantees that the message's data is readable during the call.
-    let (item, place) = unsafe { parts.with_message(UseTopic::Yes, encode) }?;
-    writer.check_growth(input, before..before + item.len())?;
-    items.bytes.extend(item);
-    note_place(&mut items.bytes, &place.0, place.1);
-    items.place = Some(place);
-    Ok(())
+    unsafe { parts.with_message(UseTopic::Yes, encode) }
 }
 
 /// Returns the encoded batch. It is valid until you add a message or free the batch.

@@ -21,7 +21,10 @@ pub enum cairn_wait_mode {
     None = 1,
 }
 
-/// How an append compresses a body. RocketMQ's clients read both methods from version 4.9.4 on.
+/// How an append compresses a body.
+///
+/// RocketMQ's client in Java reads both methods from version 4.9.4 on. Most of its other clients
+/// read neither, and some of them give the program the compressed bytes without an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
 pub enum cairn_compression {

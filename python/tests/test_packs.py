@@ -90,6 +90,17 @@ def test_what_is_refused_stores_nothing(any_store):
     assert len(list(store.scan(topic="orders"))) == 1
 
 
+def test_an_empty_message_is_refused_with_its_index(any_store):
+    messages = [Message("orders", body) for body in ("a", "b", "")]
+    for call in (
+        lambda: any_store.append_packed("orders", ["a", "b", ""]),
+        lambda: any_store.append_packed("orders", messages),
+        lambda: any_store.append_batch("orders", messages),
+    ):
+        with pytest.raises(cairnlog.InvalidMessageError, match="the message at index 2 is empty"):
+            call()
+
+
 def test_a_copy_stays_a_pack_and_another_body_cannot_become_one(store):
     pack = store.read_at(store.append_packed("orders", BODIES).physical_offset)
     store.append("copies", pack.content(), properties=pack.properties, compression="lz4")

@@ -26,6 +26,8 @@ strace|check|strace|strace|strace|-|the trace of system calls
 systemd-analyze|check|strace|systemd|systemd|-|the system calls that a service may make
 valgrind|test-long|valgrind|valgrind|valgrind|valgrind|the counts of instructions
 npm|test-long|node|npm|nodejs-npm|node|the example in Node.js 26 or later
+zstd|test-long|compressors|zstd|zstd|zstd|another decoder for bodies with zstd
+lz4|test-long|compressors|lz4|lz4|lz4|another decoder for bodies with LZ4
 chromium|test-long|chromium|chromium|chromium|chromium|the web page and site; CHROMIUM=... names one
 doxygen|test-long|doxygen|doxygen|doxygen|doxygen|the reference of C and C++ in the site
 go|check test-long|go|golang-go|golang|go|the example in Go and its lints, with Go 1.27 or later

@@ -118,6 +118,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("fuzz"),
         Part("soak", _PROGRAMS),
         *Part("compat", _STOCK, needs=("stock",)).in_pieces("handover", "brokers", "stores"),
+        Part("compat.frames", _STOCK, needs=("stock", "compressors")),
         Part("compat.languages", _STOCK, needs=("stock",), on_disk=True),
         *Part("replication", _STOCK, needs=("stock",), on_disk=True).in_pieces(
             "faults", "brokers", "small-disks"

@@ -7,9 +7,10 @@ SPDX-License-Identifier: Apache-2.0
 
 import shutil
 import subprocess
+import zlib
 from pathlib import Path
 
-from cairnlog import Delivery, Store
+from cairnlog import Delivery, Message, Store, encode_batch
 from harness.build_outputs import built
 from rocketmq.stock_broker import BrokerRelease, StockBroker, hand_over, with_each_release
 from rocketmq.test_stock_broker import bodies, opened
@@ -91,14 +92,21 @@ def check_packs_are_served(root: Path, release: BrokerRelease) -> None:
     # These need several blocks of both methods.
     orders = [f"order {number % 100}" for number in range(15_000)]
     text = "20 pears, " * 50
+    # These shrink to less than a byte each, so their packs are padded.
+    same = ["x"] * 2_000
+    items = zlib.compress(encode_batch(Message("orders", body) for body in same))
     with opened(root) as store:
         for compression in ("lz4", "zstd"):
             store.append("orders", text, compression=compression)
             store.append_packed("orders", orders, compression=compression)
+            padded = store.append_packed("orders", same, compression=compression)
+            assert len(items) < len(same) < padded.size_bytes
+        padded = store.append("orders", items, sys_flag=0x301, properties={"CAIRN_PACK": "1"})
+        assert len(same) < padded.size_bytes
         store.append_packed("orders", ["1 fig"])
     with StockBroker(root, {}, release) as broker:
-        pulled = broker.pull("billing", "orders", 0, 0, 5)
-    assert [one["unpacked"] for one in pulled] == [[text], orders] * 2 + [["1 fig"]]
+        pulled = broker.pull("billing", "orders", 0, 0, 8)
+    assert [one["unpacked"] for one in pulled] == [[text], orders, same] * 2 + [same, ["1 fig"]]
 
 
 def test_messages_of_the_rocksdb_timeline_come_once(tmp_path: Path) -> None:

@@ -50,6 +50,21 @@ fn the_line_of_a_slow_pipe_does_not_wait() {
 }
 
 #[test]
+fn few_lines_take_no_more_room_than_single_messages() {
+    for lines in ["a\n", "a\nb\n", "a\nb\nc\n"] {
+        let stored_bytes = |arguments: &[&str]| -> u64 {
+            let (_directory, store) = new_store();
+            append(&store, &[&["-t", "T"], arguments].concat(), lines);
+            assert_eq!(cat(&store, &["--unpack"]), lines);
+            append(&store, &["-t", "END"], "end\n");
+            let end = json_lines(cat(&store, &["-t", "END", "--json"]).as_bytes());
+            end[0]["physical_offset"].as_u64().unwrap()
+        };
+        assert!(stored_bytes(&["--pack", "zstd"]) <= stored_bytes(&[]), "{lines:?}");
+    }
+}
+
+#[test]
 fn single_messages_are_compressed() {
     let (_directory, store) = new_store();
     let line = "20 pears, ".repeat(50) + "\n";

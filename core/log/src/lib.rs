@@ -187,7 +187,11 @@ pub use files::codec::properties::{
 pub use files::codec::{CopiedRecord, content_of, properties::table::is_changed_by_delivery};
 pub use files::codec::{PropertyIter, QueueKind, RecordView};
 #[doc(hidden)]
-pub use files::codec::{batch_encoder::BatchEncoder, batch_place::note_place};
+pub use files::codec::{
+    batch_encoder::{BatchEncoder, add_batch_item},
+    batch_place::note_place,
+    kept::Buffer,
+};
 #[doc(hidden)]
 pub use files::mapped::Place;
 pub use files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};

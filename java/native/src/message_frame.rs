@@ -133,23 +133,29 @@ pub(crate) fn with_messages<T>(
     Ok(take(&messages))
 }
 
-/// Encodes messages as a client's batch, with flag, body and properties of each. The first message
-/// of the request is what they share.
+/// Encodes messages as a client's batch, with flag, body and properties of each. The request begins
+/// with what they share.
 pub(crate) fn encode_batch_items<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
     request: JByteArray<'local>,
 ) -> Outcome<JByteArray<'local>> {
     let request = env.convert_byte_array(&request)?;
-    let items = with_messages(&request, encode_items)??;
-    Ok(env.byte_array_from_slice(&items)?)
-}
-
-fn encode_items(messages: &[Message<'_>]) -> Result<Vec<u8>> {
-    let Some((shared, items)) = messages.split_first() else { return Ok(Vec::new()) };
-    let mut encoder = BatchEncoder::exact(*shared);
-    items.iter().try_for_each(|item| encoder.add(item))?;
-    Ok(encoder.into_items())
+    let mut reader = Reader::new(&request);
+    let mut lists = Lists::default();
+    let mut shared = NO_MESSAGE;
+    read_message(&mut reader, UseTopic::Yes, &mut shared, &mut lists)?;
+    // The encoder does not look at the keys and properties that all share.
+    let mut encoder = BatchEncoder::exact(shared);
+    for _ in 0..reader.length()? {
+        let mut message = NO_MESSAGE;
+        lists.keys.clear();
+        lists.properties.clear();
+        read_message(&mut reader, UseTopic::Yes, &mut message, &mut lists)?;
+        encoder.add(&Message { keys: &lists.keys, properties: &lists.properties, ..message })?;
+    }
+    reader.finish()?;
+    Ok(env.byte_array_from_slice(encoder.batch().items)?)
 }
 
 /// Four bytes of the head. All callers pass constants inside it.

@@ -69,6 +69,35 @@ static void batches(const std::string &path) {
     CHECK(bodies_of(store.messages_from(own.end_offset)).empty());
 }
 
+static void a_pack_has_fields_of_its_own(const std::string &path) {
+    Store store = open_small(path);
+    std::vector<Message> messages = {{"changes", "a", "new", {"k1"}, {}, 2},
+                                     {"changes", "b", {}, {}, {}, 2}};
+    const Message pack = {.topic = "changes", .keys = {"all"}};
+    const auto placed = store.append_packed_as(pack, messages);
+    CHECK(placed.queue_id == 2);
+    cairnlog::ScanOptions one_by_one;
+    one_by_one.unpack = true;
+    std::string fields;
+    for (auto cursor = store.cursor(one_by_one); cursor.next();) {
+        fields.append(cursor.tag()).append("/").append(cursor.keys()).append(" ");
+    }
+    CHECK(fields == "new/k1 /all ");
+    const auto refusal = [&](const Message &other) {
+        return status_of([&] { store.append_packed_as(other, messages); });
+    };
+    CHECK(refusal({.topic = "others"}) == CAIRN_STATUS_BATCH_ILLEGAL);
+    CHECK(refusal({.topic = "changes", .queue_id = 1}) == CAIRN_STATUS_BATCH_ILLEGAL);
+    messages[1].body = "";
+    std::string why;
+    try {
+        store.append_packed(messages);
+    } catch (const cairnlog::Error &error) {
+        why = error.what();
+    }
+    CHECK(why.contains("the message at index 1 is empty"));
+}
+
 static void conditional_appends(const std::string &path) {
     Store store = open_small(path);
     CHECK(store.append_if({"events", "a"}, 0).queue_offset == 0);
@@ -281,6 +310,7 @@ int main(int argc, char **argv) {
     CHECK(argc == 2);
     const std::string directory = argv[1];
     batches(directory + "/batches");
+    a_pack_has_fields_of_its_own(directory + "/pack");
     conditional_appends(directory + "/conditional");
     a_batch_waits_for_its_sync(directory + "/sync");
     replay_after_retention(directory + "/retention");

@@ -1,4 +1,7 @@
 // Compressed messages and packs. tests/languages/scans/ has them with the options of a scan.
+#include <limits.h>
+#include <pthread.h>
+
 #include "check.h"
 
 static const char *directory;
@@ -47,6 +50,56 @@ static void test_messages_have_one_topic_and_queue(cairn_store *store) {
     cairn_batch_items_free(items);
 }
 
+static void test_an_empty_message_is_refused_with_its_index(cairn_store *store) {
+    cairn_batch_items *items = cairn_batch_items_new();
+    const cairn_message full = message_of("t", TEXT), empty = message_of("t", "");
+    CHECK_OK(cairn_store_add_to_pack(store, items, &full, &error));
+    CHECK_OK(cairn_store_add_to_pack(store, items, &empty, &error));
+    const cairn_bytes all = cairn_batch_items_bytes(items);
+    cairn_error *refusal = nullptr;
+    CHECK(cairn_store_append_packed(store, &empty, all, 0, nullptr, &refusal) ==
+          CAIRN_STATUS_BATCH_ILLEGAL);
+    CHECK(strstr(cairn_error_message(refusal), "the message at index 1 is empty") != nullptr);
+    cairn_error_free(refusal);
+    cairn_batch_items_free(items);
+}
+
+static void append_with_each_method(void *store) {
+    static char text[20000];
+    for (size_t length = 0; length + 30 < sizeof text;) {
+        length += (size_t)snprintf(text + length, 30, "order %zu of pears, ", length * 7919);
+    }
+    cairn_message message = message_of("t", text);
+    for (message.compression = 1; message.compression < 3; message.compression++) {
+        CHECK_OK(cairn_store_append(store, &message, nullptr, &error));
+    }
+}
+
+static pthread_key_t at_end;
+
+static void *append_now_and_at_the_end(void *store) {
+    append_with_each_method(store);
+    CHECK(pthread_setspecific(at_end, store) == 0);
+    return nullptr;
+}
+
+static void test_a_thread_with_a_small_stack_compresses(cairn_store *store) {
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
+    const size_t wanted = 256 << 10;
+#else
+    const size_t wanted = 32 << 10;
+#endif
+    const size_t least = (size_t)PTHREAD_STACK_MIN;
+    pthread_attr_t small;
+    pthread_t thread;
+    CHECK(pthread_key_create(&at_end, append_with_each_method) == 0);
+    CHECK(pthread_attr_init(&small) == 0);
+    CHECK(pthread_attr_setstacksize(&small, wanted < least ? least : wanted) == 0);
+    CHECK(pthread_create(&thread, &small, append_now_and_at_the_end, store) == 0);
+    CHECK(pthread_join(thread, nullptr) == 0);
+    CHECK(pthread_attr_destroy(&small) == 0);
+}
+
 int main(int argc, char **argv) {
     directory = directory_argument(argc, argv);
     cairn_store *store = open_store(directory, "packs");
@@ -76,6 +129,8 @@ int main(int argc, char **argv) {
     INVALID(cairn_store_append(store, &message, nullptr, &error));
     cairn_batch_items_free(items);
     test_messages_have_one_topic_and_queue(store);
+    test_an_empty_message_is_refused_with_its_index(store);
+    test_a_thread_with_a_small_stack_compresses(store);
     close_store(store);
     return 0;
 }

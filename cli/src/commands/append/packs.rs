@@ -6,6 +6,8 @@ use super::input::Line;
 
 /// The bytes of a line in a pack beside its own.
 const ITEM_HEAD_BYTES: usize = 22;
+/// How many of them are before the line.
+const BODY_AT: usize = 20;
 /// Half of the smallest log file that the tool creates. So a pack that does not shrink fits, too.
 const MAX_PACK_BYTES: usize = 32 << 10;
 
@@ -33,6 +35,12 @@ impl Pack {
         encode_batch_item(&mut self.items, 0, body, &[])?;
         self.lines.push((line.clone(), body.len()));
         Ok(())
+    }
+
+    /// The line and its body, if there is just one. A pack would only add to its size.
+    pub(super) fn only_line(&self) -> Option<(&Line, &[u8])> {
+        let [(line, body_bytes)] = &self.lines[..] else { return None };
+        Some((line, &self.items[BODY_AT..][..*body_bytes]))
     }
 
     pub(super) fn clear(&mut self) {

@@ -8,8 +8,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cairnlog::{
-    AppendResult, CompletionSink, EncodedBatch, Message, QueueOffset, Result as StoreResult,
-    Status, Store,
+    AppendResult, CompletionSink, Compression, EncodedBatch, Message, QueueOffset,
+    Result as StoreResult, Status, Store,
 };
 use parking_lot::Mutex;
 
@@ -133,22 +133,27 @@ impl Worker {
                 }
                 if pack.has_room_for(body) {
                     pack.add(line, body).map_err(|error| refused(line.number, &error))?;
-                    continue;
+                } else {
+                    self.append_alone(line, body, pack.compression)?;
                 }
-                let alone = |message: &Message<'_>| {
-                    self.append(&message.compression(pack.compression), line, None)
-                };
-                self.shared
-                    .with_line(line.ordinal, body, alone)
-                    .map_err(|why| wrong(line, why))??;
             }
             self.append_pack(&mut pack)?;
         }
         Ok(())
     }
 
+    fn append_alone(&self, line: &Line, body: &[u8], compression: Compression) -> Outcome {
+        let append =
+            |message: &Message<'_>| self.append(&message.compression(compression), line, None);
+        self.shared.with_line(line.ordinal, body, append).map_err(|why| wrong(line, why))?
+    }
+
     /// Appends the lines of a pack, if it has any, and empties it.
     fn append_pack(&self, pack: &mut Pack) -> Outcome {
+        if let Some((line, body)) = pack.only_line() {
+            self.append_alone(line, body, pack.compression)?;
+            pack.clear();
+        }
         let Some((first, _)) = pack.lines.first() else { return Ok(()) };
         let started = Instant::now();
         let append = |shared: &Message<'_>| {

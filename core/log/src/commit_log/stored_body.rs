@@ -1,11 +1,14 @@
 //! The step before an append that compresses a body, and checks a pack or a body that is compressed
 //! already. After it, the message is an ordinary one, which each leader and each broker takes.
+//!
+//! The body of a pack gets at least one byte for each of its messages, so that each of them can
+//! have a physical offset inside the record.
 
 use std::borrow::Cow;
 
 use super::build_record::properties_of;
 use super::content_size::{check_content_size, checked_content};
-use crate::files::codec::content::compressed;
+use crate::files::codec::content::{compressed, padded};
 use crate::files::codec::pack::{check_pack, has_inherited_mark, has_pack_mark};
 use crate::files::codec::properties::PROPERTY_PACK;
 use crate::files::codec::record::sys_flag::COMPRESSION_METHOD;
@@ -38,11 +41,12 @@ impl<'m> StoredBody<'m> {
         }
         let content = checked_content(message.body, message.sys_flag, max_bytes)?;
         let mut properties = Cow::Borrowed(message.properties);
+        let mut packed_messages = 0;
         if has_inherited_mark(&message) {
             // After the compression, the mark would count.
             properties.to_mut().retain(|(name, _)| *name != PROPERTY_PACK);
         } else if has_pack_mark(&message) {
-            check_pack(&content, properties_of(&message, &[]).length())?;
+            packed_messages = check_pack(&content, properties_of(&message, &[]).length())?;
         }
         if compresses && !body.is_empty() {
             let smaller = compressed(&body, method)?;
@@ -50,6 +54,10 @@ impl<'m> StoredBody<'m> {
                 body = Cow::Owned(smaller);
                 message.sys_flag = message.sys_flag & !COMPRESSION_METHOD | method;
             }
+        }
+        // Only a compressed body can be so short.
+        if body.len() < packed_messages {
+            body = Cow::Owned(padded(&body, message.sys_flag, packed_messages)?);
         }
         Ok(Self { message, body, properties })
     }

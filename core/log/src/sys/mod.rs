@@ -10,6 +10,8 @@ mod gate;
 pub mod memory;
 pub mod region;
 mod slot;
+#[cfg(feature = "compression")]
+pub(crate) mod stack;
 pub mod sync;
 mod ticks;
 mod unix;

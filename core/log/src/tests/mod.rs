@@ -12,6 +12,7 @@ mod followers;
 mod footprint;
 mod group_commit;
 mod many;
+mod new_packs;
 mod next_offsets;
 mod packs;
 mod pool;

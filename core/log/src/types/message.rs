@@ -328,7 +328,10 @@ pub enum KeyRule {
     Debounce,
 }
 
-/// How an append compresses a body. RocketMQ's clients read both methods from version 4.9.4 on.
+/// How an append compresses a body.
+///
+/// RocketMQ's client in Java reads both methods from version 4.9.4 on. Most of its other clients
+/// read neither, and some of them give the program the compressed bytes without an error.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Compression {

@@ -58,12 +58,19 @@ impl<'a> BatchItems<'a> {
             return Err(illegal("a batch item's size disagrees with its fields"));
         }
         if body.is_empty() {
-            return Err(illegal("a batch item has no body"));
+            return Err(self.without_body());
         }
         if !properties.is_empty() && has_record_crc(properties) {
             return Err(illegal("a batch item carries a record CRC of its own"));
         }
         Ok((BatchItem { flag, body, properties }, item.len()))
+    }
+
+    #[cold]
+    fn without_body(&self) -> Error {
+        let index = Self::new(&self.items[..self.position]).count();
+        Error::new(Status::BatchIllegal, format!("the message at index {index} is empty"))
+            .advise("leave it out, because a body has at least one byte")
     }
 }
 

@@ -8,6 +8,7 @@ use std::fmt::Debug;
 use super::batch::{check_plain, encode_batch_item};
 use super::batch_place::note_place;
 use super::inherited::own_properties;
+use super::kept::Buffer;
 use super::properties::PropertySource;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{ANY_QUEUE, EncodedBatch, Message};
@@ -23,13 +24,13 @@ pub struct BatchEncoder<'a> {
     /// Whether the batch can get a field from its messages.
     adopts: bool,
     is_first: bool,
-    items: Vec<u8>,
+    items: Buffer,
 }
 
 impl<'a> BatchEncoder<'a> {
     /// A batch with the fields of `named`, and with those that all its messages have in common.
     pub fn adopting(named: Message<'a>) -> Self {
-        Self { named, shared: named, adopts: true, is_first: true, items: Vec::new() }
+        Self { named, shared: named, adopts: true, is_first: true, items: Buffer::for_items() }
     }
 
     /// A batch that has only the fields of `named`.
@@ -89,10 +90,6 @@ impl<'a> BatchEncoder<'a> {
     pub fn batch(&self) -> EncodedBatch<'_> {
         EncodedBatch { shared: self.shared, items: &self.items }
     }
-
-    pub fn into_items(self) -> Vec<u8> {
-        self.items
-    }
 }
 
 #[cold]
@@ -107,7 +104,7 @@ fn differs(field: &str, of_batch: &dyn Debug, own: &dyn Debug) -> Error {
 }
 
 /// Adds body, flag, tag, keys and properties of a message to the items of a batch.
-fn add_batch_item(items: &mut Vec<u8>, message: &Message<'_>) -> Result<()> {
+pub fn add_batch_item(items: &mut Vec<u8>, message: &Message<'_>) -> Result<()> {
     check_plain(message)?;
     let pairs = own_properties(message)?;
     let Message { tag, keys, .. } = *message;
@@ -144,7 +141,7 @@ pub fn encode_batch(messages: &[Message<'_>]) -> Result<Vec<u8>> {
     let place = Message::new(first.topic, &[]).queue_id(first.queue_id.max(0));
     let mut encoder = BatchEncoder::exact(place);
     messages.iter().try_for_each(|message| encoder.add(message))?;
-    let mut items = encoder.into_items();
+    let mut items = encoder.items.into_vec();
     note_place(&mut items, place.topic, place.queue_id);
     Ok(items)
 }

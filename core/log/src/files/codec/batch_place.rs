@@ -3,10 +3,10 @@
 //! An item has no field for them, but 8 bytes that all readers ignore. In the first item, they get
 //! two letters, the low 16 bits of the queue id, and the CRC-32 of the topic. No record has them.
 
-use std::borrow::Cow;
-use std::ops::Range;
+use std::ops::{Deref, Range};
 
 use super::batch::BatchItems;
+use super::kept::Buffer;
 use super::reserved::check_item_unreserved;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{EncodedBatch, Message};
@@ -53,17 +53,36 @@ impl<'a> EncodedBatch<'a> {
 
     /// The items as the body of a new pack or inner batch. Fails for another topic or queue, and
     /// for a reserved property.
-    pub(crate) fn items_as_body(&self) -> Result<Cow<'a, [u8]>> {
+    pub(crate) fn items_as_body(&self) -> Result<BodyItems<'a>> {
         self.check_place()?;
         if !self.shared.is_copy_of_record() {
             // The append refuses a malformed item.
             let mut items = BatchItems::new(self.items).map_while(Result::ok);
             items.try_for_each(|item| check_item_unreserved(item.properties))?;
         }
-        let mut items = Cow::Borrowed(self.items);
-        if self.noted_place().is_some() {
-            items.to_mut()[IGNORED].fill(0);
+        if self.noted_place().is_none() {
+            return Ok(BodyItems::Given(self.items));
         }
-        Ok(items)
+        let mut items = Buffer::for_body();
+        items.extend_from_slice(self.items);
+        items[IGNORED].fill(0);
+        Ok(BodyItems::Copied(items))
+    }
+}
+
+/// Items without a note.
+pub(crate) enum BodyItems<'a> {
+    Given(&'a [u8]),
+    Copied(Buffer),
+}
+
+impl Deref for BodyItems<'_> {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Given(items) => items,
+            Self::Copied(items) => items,
+        }
     }
 }

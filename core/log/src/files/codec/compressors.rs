@@ -1,39 +1,122 @@
 //! Compresses and decompresses bodies, in the forms of RocketMQ's clients.
+//!
+//! Each thread [keeps](super::kept) its encoders and its decoder of zstd. The libraries for zstd and
+//! zlib build their tables on the stack, so they are only called through [`with_stack`].
 
 use std::io::{self, Read, Write};
 use std::ops::RangeInclusive;
 
 use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
+use zrip::{CompressContext, DecompressContext};
 
+use super::kept::{Buffer, Slot};
 use super::record::sys_flag::{COMPRESSION_METHOD, LZ4, ZSTD};
+use crate::sys::stack::with_stack;
 
 /// zstd's quickest level with Huffman codes. Higher ones gain little on lines of JSON or text.
 const ZSTD_LEVEL: i32 = 1;
-/// Up to this size, zstd decompresses in one step, which is faster. A larger content grows step by
-/// step, so that a lack of memory is an error.
+/// Up to this size, a frame is decompressed in one step, which is faster. A larger content grows
+/// step by step, so that a lack of memory is an error.
 const MAX_BYTES_AT_ONCE: usize = 8 << 20;
 const LZ4_MAGIC: u32 = 0x184D_2204;
 /// LZ4 and zstd both skip a frame that begins with one of these numbers.
 const SKIPPABLE_MAGIC: RangeInclusive<u32> = 0x184D_2A50..=0x184D_2A5F;
+/// That number, and the size of the rest.
+const SKIPPABLE_HEAD_BYTES: usize = 8;
+/// The blocks that we write. An encoder has two buffers of this size.
+const LZ4_BLOCK_BYTES: usize = 64 << 10;
+const ZSTD_BLOCK_BYTES: usize = 128 << 10;
+/// The most that the tables of an encoder or a decoder take for a short content.
+const TABLES_BYTES: usize = 48 << 10;
+/// The stack that the libraries need, with room to spare. They use 27 and 53 KiB on x86-64.
+const ZSTD_STACK_BYTES: usize = 48 << 10;
+const ZLIB_STACK_BYTES: usize = 96 << 10;
+
+thread_local! {
+    static LZ4_ENCODER: Slot<Box<FrameEncoder<Vec<u8>>>> = const { Slot::new() };
+    static ZSTD_ENCODER: Slot<Box<CompressContext>> = const { Slot::new() };
+    static ZSTD_DECODER: Slot<DecompressContext> = const { Slot::new() };
+}
 
 /// Compresses a content with the method that these bits of a system flag name.
 pub(super) fn compress(content: &[u8], sys_flag: i32) -> io::Result<Vec<u8>> {
-    let body = if sys_flag & COMPRESSION_METHOD == LZ4 {
-        // Encoder and decoder allocate two blocks. The allocator would map larger ones each time.
-        let frame = FrameInfo::new().block_size(BlockSize::Max64KB);
-        let mut encoder = FrameEncoder::with_frame_info(frame, Vec::new());
-        encoder.write_all(content)?;
-        encoder.finish()?
-    } else {
-        zrip::compress(content, ZSTD_LEVEL).map_err(io::Error::other)?
-    };
+    let is_lz4 = sys_flag & COMPRESSION_METHOD == LZ4;
+    let body = if is_lz4 { compress_lz4(content) } else { compress_zstd(content) }?;
     // The CRCs cover only the result. A fault of the encoder would show when the content is gone.
-    let mut again = Vec::with_capacity(content.len().min(MAX_BYTES_AT_ONCE));
+    let mut again = Buffer::for_check();
+    again.reserve(content.len().min(MAX_BYTES_AT_ONCE));
     decompress(&body, sys_flag, content.len() + 1, &mut again)?;
-    if again != content {
+    if *again != content {
         return Err(io::Error::other("the result does not give the content back"));
     }
     Ok(body)
+}
+
+fn compress_lz4(content: &[u8]) -> io::Result<Vec<u8>> {
+    let mut encoder = Slot::take(&LZ4_ENCODER).unwrap_or_else(|| {
+        let frame = FrameInfo::new().block_size(BlockSize::Max64KB);
+        Box::new(FrameEncoder::with_frame_info(frame, Vec::new()))
+    });
+    // A short frame then needs one allocation.
+    encoder.get_mut().reserve(content.len().min(1024) + 32);
+    encoder.write_all(content)?;
+    encoder.try_finish()?;
+    let body = std::mem::take(encoder.get_mut());
+    Slot::keep(&LZ4_ENCODER, encoder, TABLES_BYTES + 4 * content.len().min(LZ4_BLOCK_BYTES));
+    Ok(body)
+}
+
+fn compress_zstd(content: &[u8]) -> io::Result<Vec<u8>> {
+    let mut kept = Slot::take(&ZSTD_ENCODER);
+    let mut body = Vec::new();
+    with_stack(ZSTD_STACK_BYTES, &mut || {
+        let mut encoder = kept.take().map_or_else(new_zstd_encoder, Ok)?;
+        body = encoder.compress(content).map_err(io::Error::other)?.into_owned();
+        kept = Some(encoder);
+        Ok(())
+    })?;
+    if let Some(encoder) = kept {
+        // It has the matches and the literals of one block, and room for a short result.
+        let buffers = 12 * content.len().min(ZSTD_BLOCK_BYTES) + 2 * content.len().min(1 << 20);
+        Slot::keep(&ZSTD_ENCODER, encoder, TABLES_BYTES + buffers);
+    }
+    Ok(body)
+}
+
+/// It is built on the stack. In the frame of its caller, it would add to what the encoder needs.
+#[inline(never)]
+fn new_zstd_encoder() -> io::Result<Box<CompressContext>> {
+    match CompressContext::new(ZSTD_LEVEL) {
+        Ok(encoder) => Ok(Box::new(encoder)),
+        Err(error) => Err(io::Error::other(error)),
+    }
+}
+
+/// Lengthens a body to at least `min_bytes`, with bytes that the decoders of its method ignore.
+pub(super) fn pad(body: &[u8], sys_flag: i32, min_bytes: usize) -> io::Result<Vec<u8>> {
+    let frame_size = match sys_flag & COMPRESSION_METHOD {
+        LZ4 => |bytes: &[u8]| Ok(Lz4Frame::at_start_of(bytes)?.size),
+        ZSTD => zstd_frame_size,
+        // A decoder of zlib stops at the end of its stream.
+        _ => return Ok([body, &vec![0; min_bytes.saturating_sub(body.len())]].concat()),
+    };
+    // No frame can follow zeros, so it takes their place.
+    let mut rest = body;
+    while !is_end(rest) {
+        if !pass_skippable_frame(&mut rest)? {
+            let size = frame_size(rest)?;
+            take(&mut rest, size)?;
+        }
+    }
+    let frames = &body[..body.len() - rest.len()];
+    let zeros = min_bytes.saturating_sub(frames.len() + SKIPPABLE_HEAD_BYTES);
+    let size = u32::try_from(zeros).map_err(io::Error::other)?;
+    let magic = SKIPPABLE_MAGIC.start();
+    Ok([frames, &magic.to_le_bytes(), &size.to_le_bytes(), &vec![0; zeros]].concat())
+}
+
+fn is_end(rest: &[u8]) -> bool {
+    rest.iter().all(|byte| *byte == 0)
 }
 
 /// Decompresses all frames of a body into an empty buffer, but stops after `max_bytes`. Only zeros
@@ -52,7 +135,7 @@ pub(super) fn decompress(
     let mut rest = body;
     loop {
         decompress_frame(&mut rest, max_bytes, content)?;
-        if content.len() >= max_bytes || rest.iter().all(|byte| *byte == 0) {
+        if content.len() >= max_bytes || is_end(rest) {
             return Ok(());
         }
     }
@@ -63,7 +146,9 @@ fn decompress_zlib_stream(
     max_bytes: usize,
     content: &mut Vec<u8>,
 ) -> io::Result<()> {
-    read_up_to(flate2::bufread::ZlibDecoder::new(rest), max_bytes, content)
+    with_stack(ZLIB_STACK_BYTES, &mut || {
+        read_up_to(flate2::bufread::ZlibDecoder::new(&mut *rest), max_bytes, content)
+    })
 }
 
 fn decompress_zstd_frame(
@@ -74,16 +159,29 @@ fn decompress_zstd_frame(
     if pass_skippable_frame(rest)? {
         return Ok(());
     }
-    let size = zrip::frame::find_frame_compressed_size(rest).map_err(io::Error::other)?;
-    let frame = take(rest, size)?;
+    let frame = take(rest, zstd_frame_size(rest)?)?;
     let at_once = max_bytes.min(MAX_BYTES_AT_ONCE).saturating_sub(content.len());
-    match zrip::decompress_frame_into(frame, content, at_once) {
+    let mut kept = Slot::take(&ZSTD_DECODER);
+    with_stack(ZSTD_STACK_BYTES, &mut || match kept
+        .get_or_insert_default()
+        .decompress_frame_into(frame, content, at_once)
+    {
         Ok(_) => Ok(()),
         Err(zrip::DecompressError::OutputTooSmall) => {
+            kept = None;
             read_up_to(zrip::FrameDecoder::with_limit(frame, usize::MAX), max_bytes, content)
         }
         Err(error) => Err(io::Error::other(error)),
+    })?;
+    if let Some(decoder) = kept {
+        // It has the literals of one block.
+        Slot::keep(&ZSTD_DECODER, decoder, TABLES_BYTES + 2 * content.len().min(ZSTD_BLOCK_BYTES));
     }
+    Ok(())
+}
+
+fn zstd_frame_size(bytes: &[u8]) -> io::Result<usize> {
+    zrip::frame::find_frame_compressed_size(bytes).map_err(io::Error::other)
 }
 
 fn decompress_lz4_frame(
@@ -94,7 +192,18 @@ fn decompress_lz4_frame(
     if pass_skippable_frame(rest)? {
         return Ok(());
     }
-    let mut decoder = FrameDecoder::new(take(rest, lz4_frame_size(rest)?)?);
+    let frame = Lz4Frame::at_start_of(rest)?;
+    let mut decoder = FrameDecoder::new(take(rest, frame.size)?);
+    let wanted = max_bytes.saturating_sub(content.len()).min(MAX_BYTES_AT_ONCE);
+    if frame.has_small_blocks && frame.blocks <= wanted.div_ceil(LZ4_BLOCK_BYTES) {
+        // This call has no limit, but writes straight into the content, without a buffer.
+        if frame.blocks > 1 {
+            content.reserve(frame.blocks * LZ4_BLOCK_BYTES);
+        }
+        decoder.read_to_end(content)?;
+        content.truncate(max_bytes);
+        return Ok(());
+    }
     // The decoder also reports an end after an empty block.
     while !decoder.get_ref().is_empty() && content.len() < max_bytes {
         read_up_to(&mut decoder, max_bytes, content)?;
@@ -102,27 +211,40 @@ fn decompress_lz4_frame(
     Ok(())
 }
 
-/// The size of the LZ4 frame at the beginning of these bytes. Fails if it lacks its end mark.
-fn lz4_frame_size(bytes: &[u8]) -> io::Result<usize> {
-    const HAS_DICTIONARY_ID: u8 = 0x01;
-    const HAS_CONTENT_CHECKSUM: u8 = 0x04;
-    const HAS_CONTENT_SIZE: u8 = 0x08;
-    const HAS_BLOCK_CHECKSUMS: u8 = 0x10;
-    const IS_UNCOMPRESSED_BLOCK: u32 = 1 << 31;
-    let mut rest = bytes;
-    if take_u32(&mut rest)? != LZ4_MAGIC {
-        return Err(io::Error::other("a frame does not begin with the magic number of LZ4"));
+struct Lz4Frame {
+    size: usize,
+    blocks: usize,
+    /// Whether each block gives at most [`LZ4_BLOCK_BYTES`].
+    has_small_blocks: bool,
+}
+
+impl Lz4Frame {
+    /// Fails if the frame lacks its end mark.
+    fn at_start_of(bytes: &[u8]) -> io::Result<Self> {
+        const HAS_DICTIONARY_ID: u8 = 0x01;
+        const HAS_CONTENT_CHECKSUM: u8 = 0x04;
+        const HAS_CONTENT_SIZE: u8 = 0x08;
+        const HAS_BLOCK_CHECKSUMS: u8 = 0x10;
+        const SMALL_BLOCKS: u8 = 0x40;
+        const IS_UNCOMPRESSED_BLOCK: u32 = 1 << 31;
+        let mut rest = bytes;
+        if take_u32(&mut rest)? != LZ4_MAGIC {
+            return Err(io::Error::other("a frame does not begin with the magic number of LZ4"));
+        }
+        let flags = take(&mut rest, 1)?[0];
+        let has_small_blocks = take(&mut rest, 1)?[0] == SMALL_BLOCKS;
+        let optional = |flag: u8, size: usize| if flags & flag == 0 { 0 } else { size };
+        // The optional fields, and the checksum of the header.
+        take(&mut rest, optional(HAS_CONTENT_SIZE, 8) + optional(HAS_DICTIONARY_ID, 4) + 1)?;
+        let mut blocks = 0;
+        while let block @ 1.. = take_u32(&mut rest)? {
+            let size = (block & !IS_UNCOMPRESSED_BLOCK) as usize;
+            take(&mut rest, size + optional(HAS_BLOCK_CHECKSUMS, 4))?;
+            blocks += 1;
+        }
+        take(&mut rest, optional(HAS_CONTENT_CHECKSUM, 4))?;
+        Ok(Self { size: bytes.len() - rest.len(), blocks, has_small_blocks })
     }
-    let flags = take(&mut rest, 1)?[0];
-    let optional = |flag: u8, size: usize| if flags & flag == 0 { 0 } else { size };
-    // The size of the blocks, the optional fields, and the checksum of the header.
-    take(&mut rest, 1 + optional(HAS_CONTENT_SIZE, 8) + optional(HAS_DICTIONARY_ID, 4) + 1)?;
-    while let block @ 1.. = take_u32(&mut rest)? {
-        let size = (block & !IS_UNCOMPRESSED_BLOCK) as usize;
-        take(&mut rest, size + optional(HAS_BLOCK_CHECKSUMS, 4))?;
-    }
-    take(&mut rest, optional(HAS_CONTENT_CHECKSUM, 4))?;
-    Ok(bytes.len() - rest.len())
 }
 
 /// Returns false, and takes no bytes, if the next frame is not skippable.
@@ -160,7 +282,7 @@ fn read_up_to(from: impl Read, max_bytes: usize, content: &mut Vec<u8>) -> io::R
 mod tests {
     use std::io::Write;
 
-    use crate::files::codec::content::content;
+    use crate::files::codec::content::{compressed, content, padded};
     use crate::files::codec::record::sys_flag::COMPRESSED;
     use crate::types::status::Status;
 
@@ -250,6 +372,87 @@ mod tests {
         assert_eq!(*content(&two, 0x101, None).unwrap(), *text.repeat(2).as_bytes());
         *two.last_mut().unwrap() ^= 1;
         assert!(content(&two, 0x101, None).is_err());
+    }
+
+    /// Lines that shrink, but need all parts of an encoder.
+    fn orders(bytes: usize) -> Vec<u8> {
+        let line = |number: usize| format!("order {} of pears, ", number * 7919).into_bytes();
+        (0..).flat_map(line).take(bytes).collect()
+    }
+
+    #[test]
+    fn a_body_does_not_depend_on_earlier_calls() {
+        for flag in [0x101, 0x201] {
+            for bytes in [130, 300_000, 1, 65_536, 13_000, 65_537, 131_072, 130] {
+                let text = orders(bytes);
+                let body = compressed(&text, flag).unwrap();
+                assert!(content(&body[..body.len() - 1], flag, None).is_err());
+                assert_eq!(*content(&body, flag, Some(100)).unwrap(), text[..bytes.min(100)]);
+                assert_eq!(*content(&body, flag, None).unwrap(), text);
+                let of_new_thread = std::thread::spawn(move || compressed(&text, flag).unwrap());
+                assert!(body == of_new_thread.join().unwrap(), "{flag:#x} {bytes}");
+            }
+        }
+    }
+
+    fn use_each_method() {
+        let text = orders(200_000);
+        for flag in [0x101, 0x201] {
+            let body = compressed(&text, flag).unwrap();
+            assert_eq!(*content(&body, flag, None).unwrap(), text);
+            assert_eq!(*content(&body, flag, Some(5)).unwrap(), *b"order");
+        }
+        assert_eq!(*content(&bytes(BY_ROCKETMQ[2].1), 0x301, Some(8)).unwrap(), *b"20 pears");
+    }
+
+    #[test]
+    fn each_method_works_on_any_stack() {
+        for kib in (32..=256).step_by(16) {
+            let thread = std::thread::Builder::new().stack_size(kib << 10);
+            thread.spawn(use_each_method).unwrap().join().unwrap();
+        }
+    }
+
+    #[test]
+    fn each_method_works_while_a_thread_ends() {
+        struct Last;
+        impl Drop for Last {
+            fn drop(&mut self) {
+                use_each_method();
+            }
+        }
+        thread_local! {
+            static BEFORE: Last = const { Last };
+            static AFTER: Last = const { Last };
+        }
+        for kib in [32, 2048] {
+            let between = || {
+                BEFORE.with(|_| ());
+                use_each_method();
+                AFTER.with(|_| ());
+            };
+            let thread = std::thread::Builder::new().stack_size(kib << 10);
+            thread.spawn(between).unwrap().join().unwrap();
+        }
+    }
+
+    #[test]
+    fn padding_changes_no_content() {
+        let pears = "20 pears, ".repeat(20);
+        for (flag, digits) in BY_ROCKETMQ {
+            let frame = bytes(digits);
+            for body in [frame.clone(), [&frame[..], &[0; 3]].concat()] {
+                for min_bytes in body.len() + 1..body.len() + 20 {
+                    let longer = padded(&body, flag, min_bytes).unwrap();
+                    assert!((min_bytes..min_bytes + 8).contains(&longer.len()));
+                    let twice = padded(&longer, flag, 100).unwrap();
+                    assert_eq!(twice.len(), 100);
+                    for body in [longer, twice] {
+                        assert_eq!(*content(&body, flag, None).unwrap(), *pears.as_bytes());
+                    }
+                }
+            }
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::compression::MAX_CONTENT_BYTES;
 #[cfg(feature = "compression")]
-use super::compressors::{compress, decompress};
+use super::compressors::{compress, decompress, pad};
 use super::record::sys_flag;
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
@@ -29,6 +29,8 @@ pub(super) fn content(
     }
     let mut content = Vec::new();
     decompress_within_limit(body, sys_flag, prefix_bytes, &mut content)?;
+    // A program can keep it for long, and LZ4 makes room for whole blocks.
+    content.shrink_to(2 * content.len());
     Ok(Cow::Owned(content))
 }
 
@@ -103,9 +105,26 @@ fn not_decompressed(source: std::io::Error) -> Error {
 
 /// The body for a content, with the method that these bits of a system flag name.
 pub(crate) fn compressed(content: &[u8], sys_flag: i32) -> Result<Vec<u8>> {
-    let status = if cfg!(feature = "compression") { Status::Internal } else { Status::Unsupported };
-    compress(content, sys_flag)
-        .map_err(|source| Error::io("the body cannot be compressed", source).with_status(status))
+    compress(content, sys_flag).map_err(not_compressed)
+}
+
+/// A compressed body with the same content, and with at least `min_bytes`.
+pub(crate) fn padded(body: &[u8], sys_flag: i32, min_bytes: usize) -> Result<Vec<u8>> {
+    pad(body, sys_flag, min_bytes).map_err(not_compressed)
+}
+
+fn not_compressed(source: std::io::Error) -> Error {
+    let status = match source.kind() {
+        std::io::ErrorKind::OutOfMemory => Status::OutOfMemory,
+        _ if cfg!(feature = "compression") => Status::Internal,
+        _ => Status::Unsupported,
+    };
+    Error::io("the body cannot be compressed", source).with_status(status)
+}
+
+#[cfg(not(feature = "compression"))]
+fn pad(body: &[u8], sys_flag: i32, _min_bytes: usize) -> std::io::Result<Vec<u8>> {
+    compress(body, sys_flag)
 }
 
 #[cfg(not(feature = "compression"))]

@@ -12,6 +12,7 @@ pub(crate) mod compression;
 mod compressors;
 pub(crate) mod content;
 pub mod inherited;
+pub mod kept;
 pub mod light_queue;
 mod origin;
 pub mod pack;

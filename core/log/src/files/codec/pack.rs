@@ -90,17 +90,18 @@ pub(crate) fn check_unmarked(shared: &Message<'_>, item: &BatchItem<'_>) -> Resu
 }
 
 /// Fails if a scan could not unpack a new message that has the mark. `items` is its content, and
-/// `shared_bytes` the size of its encoded properties.
-pub(crate) fn check_pack(items: &[u8], shared_bytes: usize) -> Result<()> {
-    let illegal = |why: &dyn std::fmt::Display| {
-        Error::new(Status::BatchIllegal, format!("the pack is not valid: {why}"))
-    };
+/// `shared_bytes` the size of its encoded properties. Returns the number of its messages.
+pub(crate) fn check_pack(items: &[u8], shared_bytes: usize) -> Result<usize> {
     if items.is_empty() {
         return Err(Error::new(Status::BatchIllegal, "the pack has no messages"));
     }
+    let mut count = 0;
     let mut unpacked_bytes = items.len();
-    for (index, item) in BatchItems::new(items).enumerate() {
-        let item = item.map_err(|error| illegal(&format_args!("message {index}: {error}")))?;
+    for item in BatchItems::new(items) {
+        let item = item.map_err(|error| {
+            Error::new(Status::BatchIllegal, format!("the pack is not valid: {error}"))
+        })?;
+        count += 1;
         if item.properties.len() + shared_bytes > MAX_PROPERTIES_BYTES {
             let what = "with those of its pack, a message has too many properties";
             return Err(Error::new(Status::BatchIllegal, what));
@@ -111,7 +112,7 @@ pub(crate) fn check_pack(items: &[u8], shared_bytes: usize) -> Result<()> {
         let what = "the pack has too many messages to be unpacked in memory";
         return Err(Error::new(Status::BatchIllegal, what).advise("make several packs"));
     }
-    Ok(())
+    Ok(count)
 }
 
 /// The records of the messages in a stored record.

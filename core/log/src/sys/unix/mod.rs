@@ -36,6 +36,8 @@ pub use event::Event;
 pub(crate) use fork_gate::NoFork;
 pub(crate) use handed::new_memory;
 pub use handed::{SharedMemory, receive_files, send_files};
+#[cfg(feature = "compression")]
+pub(super) use kernel::thread_stack::thread_stack;
 pub(super) use kernel::{Kernel, Os, Waiters};
 pub use limits::descriptor_limit;
 pub(crate) use limits::{check_file_limit, ordinary_stack_bytes, reached_mapping_limit};

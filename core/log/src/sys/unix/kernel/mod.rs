@@ -12,6 +12,8 @@ mod page_cache;
 mod procfs;
 #[cfg(not(any(target_os = "macos", cairnlog_portable)))]
 mod sysfs;
+#[cfg(feature = "compression")]
+pub(super) mod thread_stack;
 #[cfg(target_os = "linux")]
 mod users;
 

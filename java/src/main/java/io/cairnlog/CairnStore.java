@@ -29,8 +29,8 @@ import java.util.concurrent.Semaphore;
  * <li>Appending: {@link #every(String, String, Message) every}, {@link #createTopic createTopic},
  * {@link #createPriorityTopic createPriorityTopic}, {@link #queue queue}, {@link #appendIf
  * appendIf}, {@link #appendBatch appendBatch}, {@link #appendBatchIf appendBatchIf}, {@link
- * #appendPacked appendPacked}, {@link #appendInnerBatch appendInnerBatch}, {@link #beginTransaction
- * beginTransaction}, {@link
+ * #appendPacked(List, Compression) appendPacked},
+ * {@link #appendInnerBatch appendInnerBatch}, {@link #beginTransaction beginTransaction}, {@link
  * #transactions transactions}
  * <li>Removing jobs: {@link #cancel(String, String, boolean) cancel}, {@link #purgeTopic
  * purgeTopic}, {@link #deleteTopic deleteTopic}
@@ -428,6 +428,17 @@ public final class CairnStore extends ReadableStore {
         (store, scratch, length, capacity) ->
             Native.storeAppendPacked(store, scratch, length, capacity, method);
     return Appending.append(this, batch, true, Appending.on(this, append));
+  }
+
+  /**
+   * Appends messages of one topic as a pack without fields of its own.
+   *
+   * @return the position of the pack
+   * @throws CairnException as {@link EncodedBatch#of(List)} and {@link #appendPacked(EncodedBatch,
+   *     Compression)}
+   */
+  public AppendResult appendPacked(List<Message> messages, Compression compression) {
+    return appendPacked(EncodedBatch.of(messages), compression);
   }
 
   private AppendResult appendEncoded(EncodedBatch batch, boolean inner) {

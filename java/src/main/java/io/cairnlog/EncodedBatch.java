@@ -1,6 +1,7 @@
 package io.cairnlog;
 
 import java.nio.ByteBuffer;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
 
@@ -16,6 +17,11 @@ public final class EncodedBatch {
   /** The bytes of an item beside its body and its properties. */
   private static final int ITEM_HEAD_BYTES = 22;
 
+  /** Where an item has the size of its body, which the body follows. */
+  private static final int BODY_SIZE_AT = 16;
+
+  private static final int BODY_AT = BODY_SIZE_AT + 4;
+
   private final Message shared;
   private final int minBytes;
 
@@ -29,6 +35,20 @@ public final class EncodedBatch {
     this.minBytes = minBytes;
     this.messages = messages;
     this.items = items;
+  }
+
+  /**
+   * Encodes messages of one topic, as {@link #of(Message, List)} does. The batch has no fields of
+   * its own, and waits for its sync unless none of its messages does.
+   *
+   * @throws CairnException {@link Status#BATCH_ILLEGAL} also if there is no message
+   */
+  public static EncodedBatch of(List<Message> items) {
+    if (items.isEmpty()) {
+      throw new CairnException.Failure(Status.BATCH_ILLEGAL, "the batch has no messages")
+          .toException();
+    }
+    return of(Message.sharedBy(items), items);
   }
 
   /**
@@ -58,16 +78,52 @@ public final class EncodedBatch {
         : ofEncoded(placed, encode(placed, items));
   }
 
+  /**
+   * The engine checks and encodes the fields, once for neighbours that have the same ones. The
+   * bodies are copied straight to their places.
+   */
   private static byte[] encode(Message shared, List<Message> items) {
-    ByteBuffer noBody = ByteBuffer.allocate(0);
-    long bytes = 4 + shared.encodedBytes(noBody);
+    List<Message> samples = new ArrayList<>();
+    int[] repeats = new int[items.size()];
+    long bytes = 0;
     for (Message item : items) {
-      bytes += item.encodedBytes();
+      if (samples.isEmpty() || !item.hasFieldsOf(samples.getLast())) {
+        samples.add(item);
+      }
+      repeats[samples.size() - 1]++;
+      bytes += item.bodyBytes();
+    }
+    byte[] frames = encodeWithoutBodies(shared, samples);
+    ByteBuffer sizes = ByteBuffer.wrap(frames);
+    for (int sample = 0, at = 0; at < frames.length; sample++, at += sizes.getInt(at)) {
+      bytes += (long) repeats[sample] * sizes.getInt(at);
+    }
+    ByteBuffer encoded = ByteBuffer.allocate(arrayLength(bytes));
+    int sample = 0;
+    int at = 0;
+    for (Message item : items) {
+      int frameBytes = sizes.getInt(at);
+      encoded.putInt(frameBytes + item.bodyBytes()).put(frames, at + 4, BODY_SIZE_AT - 4);
+      item.writeBody(encoded.putInt(item.bodyBytes()));
+      encoded.put(frames, at + BODY_AT, frameBytes - BODY_AT);
+      if (--repeats[sample] == 0) {
+        sample++;
+        at += frameBytes;
+      }
+    }
+    return encoded.array();
+  }
+
+  private static byte[] encodeWithoutBodies(Message shared, List<Message> items) {
+    ByteBuffer noBody = ByteBuffer.allocate(0);
+    long bytes = shared.encodedBytes(noBody) + 4;
+    for (Message item : items) {
+      bytes += item.encodedBytes(noBody);
     }
     ByteBuffer request = Wire.reader(new byte[arrayLength(bytes)]);
-    request.putInt(1 + items.size());
     shared.writeWithBody(request, noBody);
-    items.forEach(item -> item.write(request));
+    request.putInt(items.size());
+    items.forEach(item -> item.writeWithBody(request, noBody));
     return Native.encodeBatchItems(request.array());
   }
 
@@ -82,7 +138,7 @@ public final class EncodedBatch {
   /**
    * Takes a batch that a client has encoded. The append checks it.
    *
-   * @param shared what all messages have in common, as in {@link #of}
+   * @param shared what all messages have in common, as in {@link #of(Message, List)}
    * @param items the messages in RocketMQ's client encoding; not copied. Each message has these
    *     big-endian fields: int size of the message, int magic and int CRC (both ignored), int flag,
    *     int size of the body, the body, short size of the properties, the properties

@@ -74,6 +74,26 @@ public final class Message {
     return adopts ? new Message(this, other.queueId) : this;
   }
 
+  /** Returns what messages share if their caller has named nothing. There is at least one. */
+  static Message sharedBy(List<Message> messages) {
+    String topic = messages.getFirst().topic;
+    boolean waits = messages.stream().anyMatch(message -> message.waitStoreOk);
+    return waits ? empty(topic) : builder(topic).waitStoreOk(false).build();
+  }
+
+  /** Whether the other message differs at most in its body. */
+  boolean hasFieldsOf(Message other) {
+    return Arrays.equals(head, other.head);
+  }
+
+  void writeBody(ByteBuffer to) {
+    if (body == null) {
+      to.put(plainBody);
+    } else {
+      to.put(body.duplicate());
+    }
+  }
+
   int bodyBytes() {
     return body == null ? plainBody.length : body.remaining();
   }

@@ -4,8 +4,10 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
@@ -40,6 +42,33 @@ class PackTest extends StoreTestCase {
         List<MessageView> unpacked = store.scan(UNPACK).stream().toList();
         assertEquals(List.of(TEXT, TEXT, TEXT, TEXT), texts(unpacked), kind.name());
       }
+    }
+  }
+
+  @Test
+  void aListOfMessagesIsAPack() {
+    Message.Builder paid = Message.builder(TOPIC, "paid").tag("paid").keys("ada").flag(7);
+    ByteBuffer direct = ByteBuffer.allocateDirect(2).put(new byte[] {'o', 'k'}).flip();
+    Message last = Message.builder(TOPIC, direct).queueId(2).build();
+    List<Message> items = List.of(message("a"), message("bc"), paid.build(), paid.build(), last);
+    try (CairnStore store = openSmall()) {
+      assertEquals(2, store.appendPacked(items, Compression.ZSTD).queueId());
+      List<MessageView> read = store.scan(UNPACK).stream().toList();
+      assertEquals(List.of("a", "bc", "paid", "paid", "ok"), texts(read));
+      assertEquals(List.of(0, 0, 7, 7, 0), read.stream().map(MessageView::flag).toList());
+      List<String> tags = read.stream().map(it -> it.tag().orElse("")).toList();
+      assertEquals(List.of("", "", "paid", "paid", ""), tags);
+      assertEquals(List.of("ada"), read.get(3).keys());
+      assertEquals(2, direct.remaining());
+
+      refused(Status.BATCH_ILLEGAL, () -> store.appendPacked(List.of(), Compression.LZ4));
+      List<Message> twoTopics = List.of(message("a"), Message.of("other", "b"));
+      refused(Status.BATCH_ILLEGAL, () -> store.appendPacked(twoTopics, Compression.LZ4));
+      List<Message> gap = List.of(message("a"), message("b"), message(""));
+      String why =
+          assertThrows(CairnException.class, () -> store.appendPacked(gap, Compression.LZ4))
+              .getMessage();
+      assertTrue(why.contains("the message at index 2 is empty"), why);
     }
   }
 

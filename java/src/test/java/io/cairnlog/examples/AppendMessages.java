@@ -5,7 +5,6 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.cairnlog.AppendResult;
 import io.cairnlog.CairnStore;
 import io.cairnlog.Compression;
-import io.cairnlog.EncodedBatch;
 import io.cairnlog.FlushMode;
 import io.cairnlog.Message;
 import io.cairnlog.ScanOptions;
@@ -43,7 +42,7 @@ public final class AppendMessages {
 
   private static void packAndUnpack(CairnStore store) {
     List<Message> readings = List.of(Message.of("readings", "21.5"), Message.of("readings", "22"));
-    store.appendPacked(EncodedBatch.of(Message.of("readings", ""), readings), Compression.ZSTD);
+    store.appendPacked(readings, Compression.ZSTD);
 
     ScanOptions oneByOne = ScanOptions.defaults().topic("readings").unpack(true);
     store.scan(oneByOne).forEach(message -> System.out.println(message.text()));
