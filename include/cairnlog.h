@@ -2235,8 +2235,8 @@ void cairn_queue_free(struct cairn_queue *queue);
 struct cairn_batch_items *cairn_batch_items_new(void);
 
 // Adds a message, with a copy of its body and properties. `properties` has the stored form: name,
-// byte 0x01, value, byte 0x02, and so on. It can be empty. To give a tag and keys through fields, call
-// `cairn_store_add_to_batch` or `cairn_store_add_to_pack`.
+// byte 0x01, value, byte 0x02, and so on. It can be empty. To give a tag and keys through
+// fields, call `cairn_store_add_to_batch` or `cairn_store_add_to_pack`.
 //
 // Gives `CAIRN_STATUS_BATCH_ILLEGAL` for more than 2147483647 bytes of body or 32767 bytes of
 // properties, and for properties that ask for a delay: a batch cannot be delayed. You can pass the

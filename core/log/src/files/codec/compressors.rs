@@ -1,7 +1,7 @@
 //! Compresses and decompresses bodies, in the forms of RocketMQ's clients.
 //!
-//! Each thread [keeps](super::kept) its encoders and its decoder of zstd. The libraries for zstd and
-//! zlib build their tables on the stack, so they are only called through [`with_stack`].
+//! Each thread [keeps](super::kept) its encoders and its decoder of zstd. The libraries for zstd
+//! and zlib build their tables on the stack, so they are only called through [`with_stack`].
 
 use std::io::{self, Read, Write};
 use std::ops::RangeInclusive;
