@@ -78,9 +78,8 @@ static void append_packs(size_t count, cairn_compression compression) {
 }
 
 // Returns the number of messages.
-static size_t replay(bool unpack) {
+static size_t replay(void) {
     cairn_scan_options options = CAIRN_SCAN_OPTIONS_INIT;
-    options.unpack = unpack;
     cairn_cursor *cursor = nullptr;
     must(cairn_cursor_open_with(store, &options, &cursor, &error));
     cairn_cursor_message messages[CURSOR_MESSAGES];

@@ -41,12 +41,17 @@ static void read_beside_the_writer(const std::string &directory) {
 
 static void pack_and_unpack(cairnlog::Store &store) {
     store.append_packed("readings", {"21.5 degrees", "21.6 degrees"}); // one compressed message
-    cairnlog::ScanOptions one_by_one;
-    one_by_one.topic = "readings";
-    one_by_one.unpack = true;
-    for (auto cursor = store.cursor(one_by_one); cursor.next();) {
+    cairnlog::ScanOptions readings;
+    readings.topic = "readings";
+    for (auto cursor = store.cursor(readings); cursor.next();) {
         std::println("{}", cursor.body());
     }
+
+    const std::vector<cairnlog::Message> alarms = {
+        {.topic = "alarms", .body = "too hot", .tag = "urgent", .keys = {"oven"}},
+        {.topic = "alarms", .body = "door open", .keys = {"fridge"}},
+    };
+    store.append_packed_as({.topic = "alarms", .keys = {"kitchen"}}, alarms);
 }
 
 static void write_and_replay(const std::string &directory) {

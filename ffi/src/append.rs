@@ -349,9 +349,9 @@ pub unsafe extern "C" fn cairn_store_append_batch_if(
 /// Appends an encoded batch as one compressed message: a pack. Any topic takes it. `compression` is
 /// a `cairn_compression`. The other arguments are those of `cairn_store_append_batch`.
 ///
-/// The pack has the fields of `shared`, also a delay or a unique key. Queues, the index, consumers
-/// and RocketMQ see one message with these fields. A scan with `unpack` returns the messages in it,
-/// and so does `cairn_message_view_unpack`.
+/// The pack has the fields of `shared`, also a delay or a unique key. Scans and look-ups return
+/// the messages in it one by one. Queues, consumers and RocketMQ see one message with these fields,
+/// which `cairn_message_view_unpack` takes apart.
 ///
 /// Gives `CAIRN_STATUS_BODY_TOO_LARGE` if `items` has more than `max_message_size_bytes`.
 #[unsafe(no_mangle)]

@@ -43,7 +43,8 @@ fn each_command_prints_the_messages_of_a_pack() {
     let writer = cairnlog::Store::open(&store, &cairnlog::StoreOptions::default()).unwrap();
     let lines = orders(0..100);
     let keys = [["even"], ["odd"]];
-    let item = |(line, keys): (_, &[_; 1])| cairnlog::Message::new("T", str::as_bytes(line)).keys(keys);
+    let item =
+        |(line, keys): (_, &[_; 1])| cairnlog::Message::new("T", str::as_bytes(line)).keys(keys);
     let items: Vec<_> = lines.lines().zip(keys.iter().cycle()).map(item).collect();
     let items = &cairnlog::encode_batch(&items).unwrap();
     let batch = cairnlog::EncodedBatch { shared: cairnlog::Message::new("T", b""), items };
@@ -74,6 +75,21 @@ fn the_line_of_a_slow_pipe_does_not_wait() {
     wait_until("the line is stored", || cat(&store, &["--unpack"]) == "first\nsecond\n");
     drop(input);
     assert!(appending.wait().unwrap().success());
+}
+
+#[test]
+fn few_lines_take_no_more_room_than_single_messages() {
+    for lines in ["a\n", "a\nb\n", "a\nb\nc\n"] {
+        let stored_bytes = |arguments: &[&str]| -> u64 {
+            let (_directory, store) = new_store();
+            append(&store, &[&["-t", "T"], arguments].concat(), lines);
+            assert_eq!(cat(&store, &["--unpack"]), lines);
+            append(&store, &["-t", "END"], "end\n");
+            let end = json_lines(cat(&store, &["-t", "END", "--json"]).as_bytes());
+            end[0]["physical_offset"].as_u64().unwrap()
+        };
+        assert!(stored_bytes(&["--pack", "zstd"]) <= stored_bytes(&[]), "{lines:?}");
+    }
 }
 
 #[test]

@@ -66,7 +66,8 @@ impl ReadableStore {
             start.map_or(from, PhysicalOffset::new),
             readable.crc,
             Box::new(may_pass),
-        )?.unpacking_packs();
+        )?
+        .unpacking_packs();
         let selection =
             Selection { topic: topic.map(str::to_owned), filter, ..Selection::default() };
         let tail = self.select(tail.following(self.end_for_tails()), selection.clone())?;

@@ -328,9 +328,9 @@ impl Store {
     ///   compression: "zstd", "lz4" or None; default "zstd"
     ///
     /// The other arguments are those of `Store.append`, also a delay or a unique key, and are those
-    /// of the pack. Queues, `query_key`, consumers and RocketMQ see one message with these fields.
-    /// `scan(unpack=True)` returns the messages in it, and so does `MessageView.unpack`. They
-    /// can differ only in body, flag, tag, keys and properties.
+    /// of the pack. Its messages can differ only in body, flag, tag, keys and properties. Scans and
+    /// look-ups return them one by one. Queues, consumers and RocketMQ see one message with the
+    /// fields of the pack, which `MessageView.unpack` takes apart.
     #[pyo3(signature = (topic, items, *, compression=Some("zstd"), queue_id=None, tag=None,
                         keys=None, properties=None, wait_store_ok=true, **rare),
            text_signature = "($self, topic, items, *, compression='zstd', queue_id=None, tag=None, \
@@ -355,8 +355,8 @@ impl Store {
         append_items(py, &self.engine, kind, topic, items, &fields)
     }
 
-    /// Like `append_batch`, but stores all messages in one record. You read it as one message,
-    /// whose body is `items`, or one by one with `scan(unpack=True)`.
+    /// Like `append_batch`, but stores all messages in one record. A queue has it as one message,
+    /// whose body is `items`. Scans and look-ups return the messages one by one.
     ///
     /// A topic takes either inner batches or other messages. The first append decides.
     ///

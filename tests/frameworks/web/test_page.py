@@ -481,3 +481,18 @@ def test_the_own_topics_of_the_store_are_hidden_until_they_are_asked_for(page, s
         expect(own).to_have_count(0)
         page.get_by_role("link", name="Show the store's own topics").click()
         expect(own.first).to_be_visible()
+
+
+def test_a_pack_is_many_messages_and_one_job(page, tmp_path):
+    mails = [f"mail {number}" for number in range(120)]
+    with Store.open(tmp_path, preset="jobs") as store:
+        store.consumer("g", "mails").close()
+        store.append_packed("mails", mails)
+    with web(tmp_path) as [address]:
+        go(page, address, "messages", topic="mails")
+        assert [body for (body,) in all_messages(page, "Body")] == mails[::-1]
+        go(page, address, "message", offset=7)
+        assert page.locator("pre").text_content() == "mail 7"
+        expect(page.get_by_text("in a pack of 120 messages")).to_be_visible()
+        go(page, address, "jobs", group="g", topic="mails", state="ready")
+        expect(page.locator("tr", has_text="a pack of 120 messages")).to_have_count(1)

@@ -7,7 +7,7 @@ use cairnlog_log::internals::read_checkpoint_if_possible;
 
 use super::{Reading, Source};
 use crate::filter::Filter;
-use crate::indexes::consume_queue::ConsumeQueue;
+use crate::indexes::consume_queue::{ConsumeQueue, Unit};
 use crate::runtime::error::{Error, Result};
 use crate::types::names::is_internal_topic;
 use crate::types::status::Status;
@@ -23,6 +23,11 @@ pub(crate) enum Loss {
 }
 
 impl Loss {
+    /// What a tail loses with the record of a unit, if its filter tests that record as a whole.
+    pub(super) fn of_record(unit: &Unit, filter: &Filter) -> Self {
+        if unit.may_match(filter) { Self::Certain } else { Self::None }
+    }
+
     /// The error of a tail that cannot continue at an offset.
     pub(crate) fn error(self, offset: u64) -> Error {
         let what = match self {
@@ -66,6 +71,11 @@ impl Reading {
                 self.queues.all()
             }
         };
+        let loss_of = |unit: &Unit| match Loss::of_record(unit, unread.filter) {
+            // A pack has no tag if its messages have several.
+            Loss::None if unit.tags_code == 0 => Loss::Possible,
+            loss => loss,
+        };
         for known in queues {
             let is_hidden = unread.topic.is_none() && is_internal_topic(known.topic().as_bytes());
             if is_hidden || unread.queue_id.is_some_and(|id| id != known.queue_id()) {
@@ -79,7 +89,7 @@ impl Reading {
                 None => self.end_of_deleted(queue.topic(), queue.queue_id()),
             };
             let gone = first..queue.first_kept(removed.end)?;
-            loss = loss.max(self.loss_in_queue(&queue, gone, removed.start, unread.filter)?);
+            loss = loss.max(self.loss_in_queue(&queue, gone, removed.start, &loss_of)?);
             if loss == Loss::Certain {
                 break;
             }
@@ -87,24 +97,24 @@ impl Reading {
         Ok(loss)
     }
 
-    /// What a tail has lost with the queue offsets that are `gone`. Only the messages from a
-    /// physical offset on count.
+    /// What a tail has lost with the queue offsets that are `gone`. Only the records that end
+    /// after a physical offset count.
     pub(super) fn loss_in_queue(
         &self,
         queue: &ConsumeQueue,
         gone: Range<u64>,
         physical_from: u64,
-        filter: &Filter,
+        loss_of: &dyn Fn(&Unit) -> Loss,
     ) -> Result<Loss> {
         let mut moved = None;
         let mut index = gone.end;
         while index > gone.start {
             let unit = queue.unit_before(index)?;
             if let Some(unit) = unit {
-                if unit.physical_offset < physical_from || unit.index_end() <= gone.start {
+                if unit.physical_end() <= physical_from || unit.index_end() <= gone.start {
                     break;
                 }
-                if !unit.may_match(filter) {
+                if loss_of(&unit) == Loss::None {
                     index = unit.index;
                     continue;
                 }
@@ -115,7 +125,7 @@ impl Reading {
             };
             if !moved.contains(&unit.map_or(index - 1, |unit| unit.index)) {
                 // Without a unit, the queue was built again, or the unit is gone with its file.
-                return Ok(if unit.is_some() { Loss::Certain } else { Loss::Possible });
+                return Ok(unit.as_ref().map_or(Loss::Possible, loss_of));
             }
             index = moved.start;
         }

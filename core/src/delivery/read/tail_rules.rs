@@ -143,7 +143,9 @@ impl TailRules {
         // A slave that was empty begins where the log of its master does.
         let has_same_beginning =
             |log: &Range<u64>| log.is_empty() || log.start == reading.log.min_offset();
-        match reading.loss_in_queue(&queue, gone, physical_from, &request.filter)? {
+        match reading.loss_in_queue(&queue, gone, physical_from, &|unit| {
+            Loss::of_record(unit, &request.filter)
+        })? {
             Loss::None => Ok(()),
             Loss::Possible if from == 0 && at_opening.is_some_and(has_same_beginning) => Ok(()),
             loss => Err(loss.error(from)),

@@ -263,3 +263,20 @@ fn a_wait_for_one_message_makes_its_whole_pack_durable() {
     store.wait_durable(first.end_offset(), Duration::from_secs(60)).unwrap();
     assert!(store.durable_offset() >= placed.end_offset());
 }
+
+#[test]
+fn a_tail_fails_if_retention_takes_the_rest_of_a_pack() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let placed = append_three(&store, Message::new("orders", b""));
+    while store.max_offset().get() < 2 * store.segment_size_bytes() {
+        store.append(&Message::new("other", &[b'x'; 5000])).unwrap();
+    }
+    write_checkpoint(&store);
+    store.remove_before(PhysicalOffset::new(store.segment_size_bytes())).unwrap();
+    for filter in ["*", "b"].map(|tags| Filter::tags(tags).unwrap()) {
+        let error = store.follow("orders", PhysicalOffset::new(1), filter.clone()).unwrap_err();
+        assert_eq!(error.status(), Status::OffsetOutOfRange);
+        assert!(store.follow("orders", placed.end_offset(), filter).unwrap().next().is_none());
+    }
+}

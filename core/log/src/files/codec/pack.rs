@@ -88,6 +88,7 @@ pub(crate) fn check_unmarked(shared: &Message<'_>, item: &BatchItem<'_>) -> Resu
 /// What a new pack tells about its messages, so that a read need not unpack it.
 #[derive(Debug)]
 pub(crate) struct Summary<'a> {
+    pub(crate) count: usize,
     /// The value of [`PROPERTY_PACK_KEYS`].
     pub(crate) keys_mark: &'static str,
     /// The tag that they all have.
@@ -97,17 +98,18 @@ pub(crate) struct Summary<'a> {
 /// Fails if a scan could not unpack a new message that has the mark. `items` is its content, and
 /// `shared_bytes` the size of its encoded properties.
 pub(crate) fn check_pack(items: &[u8], shared_bytes: usize) -> Result<Summary<'_>> {
-    let illegal = |why: &dyn std::fmt::Display| {
-        Error::new(Status::BatchIllegal, format!("the pack is not valid: {why}"))
-    };
     if items.is_empty() {
         return Err(Error::new(Status::BatchIllegal, "the pack has no messages"));
     }
+    let mut count = 0;
     let mut unpacked_bytes = items.len();
     let mut has_keys = false;
     let mut tag = None;
-    for (index, item) in BatchItems::new(items).enumerate() {
-        let item = item.map_err(|error| illegal(&format_args!("message {index}: {error}")))?;
+    for item in BatchItems::new(items) {
+        let item = item.map_err(|error| {
+            Error::new(Status::BatchIllegal, format!("the pack is not valid: {error}"))
+        })?;
+        count += 1;
         if item.properties.len() + shared_bytes > MAX_PROPERTIES_BYTES {
             let what = "with those of its pack, a message has too many properties";
             return Err(Error::new(Status::BatchIllegal, what));
@@ -115,9 +117,9 @@ pub(crate) fn check_pack(items: &[u8], shared_bytes: usize) -> Result<Summary<'_
         unpacked_bytes = unpacked_bytes.saturating_add(shared_bytes + SPARE_BYTES);
         has_keys =
             has_keys || !item.properties.is_empty() && keys_in(item.properties).next().is_some();
-        if index == 0 || tag.is_some() {
+        if count == 1 || tag.is_some() {
             let own = PropertyIter::new(item.properties).find(PROPERTY_TAGS);
-            tag = own.filter(|_| index == 0 || own == tag);
+            tag = own.filter(|_| count == 1 || own == tag);
         }
     }
     if unpacked_bytes > MAX_UNPACKED_BYTES {
@@ -125,6 +127,7 @@ pub(crate) fn check_pack(items: &[u8], shared_bytes: usize) -> Result<Summary<'_
         return Err(Error::new(Status::BatchIllegal, what).advise("make several packs"));
     }
     Ok(Summary {
+        count,
         keys_mark: if has_keys { WITH_KEYS } else { WITHOUT_KEYS },
         tag: tag.and_then(|tag| str::from_utf8(tag).ok()),
     })

@@ -29,8 +29,8 @@ import java.util.concurrent.Semaphore;
  * <li>Appending: {@link #every(String, String, Message) every}, {@link #createTopic createTopic},
  * {@link #createPriorityTopic createPriorityTopic}, {@link #queue queue}, {@link #appendIf
  * appendIf}, {@link #appendBatch appendBatch}, {@link #appendBatchIf appendBatchIf}, {@link
- * #appendPacked appendPacked}, {@link #appendInnerBatch appendInnerBatch}, {@link #beginTransaction
- * beginTransaction}, {@link
+ * #appendPacked(List, Compression) appendPacked},
+ * {@link #appendInnerBatch appendInnerBatch}, {@link #beginTransaction beginTransaction}, {@link
  * #transactions transactions}
  * <li>Removing jobs: {@link #cancel(String, String, boolean) cancel}, {@link #purgeTopic
  * purgeTopic}, {@link #deleteTopic deleteTopic}
@@ -413,9 +413,9 @@ public final class CairnStore extends ReadableStore {
   /**
    * Appends a batch as one compressed message: a pack. Any topic takes it.
    *
-   * <p>The pack has the fields that the batch shares, also a delay or a unique key. Queues, the
-   * index, consumers and RocketMQ see one message with these fields. A scan with {@link
-   * ScanOptions#unpack} returns the messages in it, and so does {@link MessageView#unpack()}.
+   * <p>The pack has the fields that the batch shares, also a delay or a unique key. Scans and
+   * look-ups return the messages in it one by one. Queues, consumers and RocketMQ see one message
+   * with these fields, which {@link MessageView#unpack()} takes apart.
    *
    * @return the position of the pack
    * @throws CairnException {@link Status#BATCH_ILLEGAL} if the batch is empty or not encoded
@@ -428,6 +428,17 @@ public final class CairnStore extends ReadableStore {
         (store, scratch, length, capacity) ->
             Native.storeAppendPacked(store, scratch, length, capacity, method);
     return Appending.append(this, batch, true, Appending.on(this, append));
+  }
+
+  /**
+   * Appends messages of one topic as a pack without fields of its own.
+   *
+   * @return the position of the pack
+   * @throws CairnException as {@link EncodedBatch#of(List)} and {@link #appendPacked(EncodedBatch,
+   *     Compression)}
+   */
+  public AppendResult appendPacked(List<Message> messages, Compression compression) {
+    return appendPacked(EncodedBatch.of(messages), compression);
   }
 
   private AppendResult appendEncoded(EncodedBatch batch, boolean inner) {

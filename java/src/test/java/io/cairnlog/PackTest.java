@@ -48,6 +48,33 @@ class PackTest extends StoreTestCase {
   }
 
   @Test
+  void aListOfMessagesIsAPack() {
+    Message.Builder paid = Message.builder(TOPIC, "paid").tag("paid").keys("ada").flag(7);
+    ByteBuffer direct = ByteBuffer.allocateDirect(2).put(new byte[] {'o', 'k'}).flip();
+    Message last = Message.builder(TOPIC, direct).queueId(2).build();
+    List<Message> items = List.of(message("a"), message("bc"), paid.build(), paid.build(), last);
+    try (CairnStore store = openSmall()) {
+      assertEquals(2, store.appendPacked(items, Compression.ZSTD).queueId());
+      List<MessageView> read = store.scan(UNPACK).stream().toList();
+      assertEquals(List.of("a", "bc", "paid", "paid", "ok"), texts(read));
+      assertEquals(List.of(0, 0, 7, 7, 0), read.stream().map(MessageView::flag).toList());
+      List<String> tags = read.stream().map(it -> it.tag().orElse("")).toList();
+      assertEquals(List.of("", "", "paid", "paid", ""), tags);
+      assertEquals(List.of("ada"), read.get(3).keys());
+      assertEquals(2, direct.remaining());
+
+      refused(Status.BATCH_ILLEGAL, () -> store.appendPacked(List.of(), Compression.LZ4));
+      List<Message> twoTopics = List.of(message("a"), Message.of("other", "b"));
+      refused(Status.BATCH_ILLEGAL, () -> store.appendPacked(twoTopics, Compression.LZ4));
+      List<Message> gap = List.of(message("a"), message("b"), message(""));
+      String why =
+          assertThrows(CairnException.class, () -> store.appendPacked(gap, Compression.LZ4))
+              .getMessage();
+      assertTrue(why.contains("the message at index 2 is empty"), why);
+    }
+  }
+
+  @Test
   void compressionGoesWithTheRuleOfAJob() {
     try (CairnStore store = CairnStore.open(directory, small().preset(Preset.JOBS).build())) {
       Message.Builder job = Message.builder(TOPIC, TEXT).uniqueUntilFinished("k");
