@@ -114,7 +114,7 @@ int main(int argc, char **argv) {
 
     must(cairn_store_open_reader(cairn_str_from(argv[1]), nullptr, &store, &error));
     began = now();
-    require(replay(!is_single) == count, "the replay has another number of messages");
+    require(replay() == count, "the replay has another number of messages");
     double replaying = now() - began;
     cairn_store_free(store);
 

@@ -98,8 +98,8 @@ fn they_are_read_batch_by_batch() {
 fn a_group_consumes_them() {
     let (_directory, store) = batches();
     let consume = ["consume", &store, "-g", "g", "-t", "batches", "--json"];
-    assert_eq!(indexes(&[&consume[..], &["--max", "2"]].concat()), [0, 3]);
-    assert_eq!(indexes(&consume), [4, 6, 11]);
+    assert_eq!(indexes(&[&consume[..], &["--max", "2"]].concat()), [0, 1, 2, 3]);
+    assert_eq!(indexes(&consume), Vec::from_iter(4..15));
     let groups = objects(&["groups", &store, "--group", "g", "-t", "batches", "--json"]);
     assert_eq!((&groups[0]["next_consumed"], &groups[0]["lag"]), (&15.into(), &0.into()));
 }

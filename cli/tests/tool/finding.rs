@@ -168,7 +168,6 @@ fn the_history_of_a_key_is_read_in_pages_in_both_directions() {
 fn options_that_cannot_combine_are_refused_with_the_reason() {
     for (arguments, reason) in [
         (&["--reverse", "--follow"][..], "no older message can arrive"),
-        (&["--after-offset", "0", "--unpack", "--max", "5"], "inside a pack"),
         (&["--after-offset", "0", "--from-offset", "0"], "cannot be used with"),
     ] {
         assert_fails(&run(&[&["cat", "none"], arguments].concat()), 2, &["wrong usage", reason]);

@@ -136,7 +136,7 @@ fn a_batch_stays_in_one_file() {
     let inner = store.append_inner_batch(&batch).unwrap();
     assert_eq!((inner.queue_offset.get(), inner.message_count), (3, 3));
     assert_eq!(store.next_queue_offset("inner", 0).get(), 6);
-    let view = store.read_at(inner.physical_offset).unwrap();
+    let view = store.read_record_at(inner.physical_offset).unwrap();
     assert_eq!(view.property("INNER_BASE").as_deref(), Some("3"));
     assert_eq!(view.property("INNER_NUM").as_deref(), Some("3"));
     assert_eq!(view.body(), items);

@@ -140,7 +140,7 @@ fn copy_in_order(from: &Path, to: &Path, names: &[&str], mut between: impl FnMut
                     Some(bytes) => fs::write(target, bytes).unwrap(),
                 }
             }
-        } else if source.exists() {
+        } else if source.is_file() {
             fs::copy(&source, to.join(name)).unwrap();
         }
         between(name);

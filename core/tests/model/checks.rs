@@ -96,7 +96,7 @@ impl Pair {
             return;
         };
         let start = PhysicalOffset::new(readable[from].start);
-        readable[from].assert_is(&self.store.read_at(start).unwrap());
+        readable[from].messages_in_it()[0].assert_is(&self.store.read_at(start).unwrap());
         let batch = self.store.read_log(start, 5, 20_000).unwrap();
         assert!(!batch.messages().is_empty());
         for (view, record) in batch.messages().iter().zip(&readable[from..]) {
@@ -243,7 +243,8 @@ impl Pair {
                 && record.time_ms.is_none_or(|time| (begin..=end).contains(&time))
         };
         let records = self.model.live(self.limit()).filter(has);
-        let mut records: Vec<_> = records.rev().take(max).collect();
+        let mut records: Vec<_> =
+            records.flat_map(Record::messages_in_it).rev().take(max).collect();
         records.reverse();
         let places: Vec<_> = found.iter().map(|view| view.physical_offset().get()).collect();
         let what = format!("{key} of {topic} at {places:?}: {records:?}");
@@ -272,14 +273,15 @@ impl Pair {
         let topic = &record.queue.0;
         let id = view.offset_message_id();
         let found = self.store.find_by_message_id(topic, &id).unwrap();
-        record.assert_is(&found.expect("not found by its id"));
+        record.messages_in_it()[0].assert_is(&found.expect("not found by its id"));
         assert!(self.store.find_by_message_id("elsewhere", &id).unwrap().is_none());
         if let Some(unique) = &record.content.unique {
             let found = self.store.find_by_message_id(topic, unique).unwrap();
             let newest = readable.iter().rev().find(|other| {
                 other.queue.0 == *topic && other.content.unique.as_ref() == Some(unique)
             });
-            newest.unwrap().assert_is(&found.expect("not found by its unique key"));
+            newest.unwrap().messages_in_it()[0]
+                .assert_is(&found.expect("not found by its unique key"));
         }
     }
 

@@ -86,6 +86,19 @@ impl Record {
         contents
     }
 
+    /// What a look-up returns of it.
+    pub(crate) fn messages_in_it(&self) -> Vec<Self> {
+        let message = |(content, number): (Content, u64)| Self {
+            queue_offset: self.queue_offset + number,
+            messages: 1,
+            start: self.start + number,
+            end: if number + 1 == self.messages { self.end } else { self.start + number + 1 },
+            content,
+            ..self.clone()
+        };
+        self.contents().into_iter().zip(0..).map(message).collect::<Vec<_>>()
+    }
+
     /// The queue offset of its last message.
     pub(crate) fn last(&self) -> u64 {
         self.next() - 1

@@ -152,7 +152,7 @@ fn the_properties_of_a_pack_can_be_passed_on() {
     let directory = tempfile::tempdir().unwrap();
     let store = open_small(directory.path());
     let is_pack = |placed: Result<AppendResult>| {
-        let found = store.read_at(placed.unwrap().physical_offset).unwrap();
+        let found = store.read_record_at(placed.unwrap().physical_offset).unwrap();
         assert_eq!(found.property("trace").as_deref(), Some("7"));
         found.property(PROPERTY_PACK).is_some()
     };

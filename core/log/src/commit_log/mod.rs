@@ -102,7 +102,9 @@ pub use scan::SavePosition;
 pub use scan::{
     Deletions, Direction, Filled, FirstMessage, FollowLog, Locator, Scan, Sink, open_tail,
 };
-pub(crate) use scan::{ScanContext, SelectPacked, Unpack, check_range, open_reverse, open_scan};
+pub(crate) use scan::{
+    Either, ScanContext, SelectPacked, Unpack, check_range, open_reverse, open_scan,
+};
 pub(crate) use topics::QueueState;
 pub use topics::TopicTable;
 pub use topics::same_directory;

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use super::Filter;
-use crate::commit_log::{BlockLocator, Locator, Query, Scan, SelectPacked};
+use crate::commit_log::{BlockLocator, Direction, Either, Locator, Query, Scan, SelectPacked};
 use crate::files::blocks::Key;
 use crate::files::codec::RecordView;
 use crate::files::codec::unpack::Pack;
@@ -61,6 +61,26 @@ impl Selection {
             store_times: self.store_times.clone(),
         };
         (!query.is_everything()).then(|| Box::new(BlockLocator::new(log, query)) as _)
+    }
+
+    /// Makes a locator that knows only the tags of stored records also leave in each pack of the
+    /// topic, as far as the block index shows them.
+    #[must_use]
+    pub fn with_packs(
+        &self,
+        by_tag: Box<dyn Locator>,
+        log: &Arc<MappedFileQueue>,
+        direction: Direction,
+    ) -> Box<dyn Locator> {
+        if !self.unpacks || !self.needs_tag() {
+            return by_tag;
+        }
+        let packs = Query {
+            topic: self.topic.as_deref().map(|topic| Key::of(topic.as_bytes())),
+            tags: Some(vec![Key::ANY_TAG]),
+            store_times: self.store_times.clone(),
+        };
+        Box::new(Either::new(direction, [by_tag, Box::new(BlockLocator::new(log, packs))]))
     }
 
     /// Whether each wanted message has one of a few tags.

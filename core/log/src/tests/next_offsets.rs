@@ -44,7 +44,7 @@ fn goes_on(scene: &Scene) -> u64 {
     assert_eq!(append_inner_batch(&log, "a").unwrap_err().status(), Status::BatchIllegal);
     let single = Message::new("batches", b"single");
     assert_eq!(log.append(&single).unwrap_err().status(), Status::BatchIllegal);
-    assert_eq!(bodies(&log).len(), 18);
+    assert_eq!(bodies(&log).len(), 20);
     log.recovery_report().walked_from.get()
 }
 

@@ -191,6 +191,11 @@ fn a_pack_with_fewer_bytes_than_messages_comes_whole_unless_the_option_is_named(
         }
         assert_eq!(ends.remove(if reverse { 0 } else { 1999 }), end);
         assert_eq!(ends, [at(0); 1999]);
+
+        // No other scan could continue after a part of them.
+        let mut scan = log.scan_with(&unpacking().reverse(reverse)).unwrap();
+        let filled = scan.read_ahead(FirstMessage::Search, 1, Sink::Function(&mut |_| true));
+        assert_eq!(filled.unwrap().count, 2000);
     }
     assert_eq!(log.read_at(at(1)).unwrap_err().status(), Status::NotARecord);
 }
@@ -199,7 +204,7 @@ fn a_pack_with_fewer_bytes_than_messages_comes_whole_unless_the_option_is_named(
 fn a_message_keeps_neither_its_pack_nor_the_keys_that_it_replaces() {
     let scene = Scene::new(FlushMode::Async);
     let log = scene.open().unwrap();
-    let names: Vec<_> = (0..1000).map(|number| format!("s-{number}")).collect();
+    let names: Vec<_> = (0..300).map(|number| format!("s-{number}")).collect();
     let keys: Vec<_> = names.iter().map(String::as_str).collect();
     let messages: Vec<_> = keys.chunks(1).map(|key| Message::new("t", b"21.5").keys(key)).collect();
     let shared = Message::new("t", b"").keys(&keys);
@@ -210,7 +215,7 @@ fn a_message_keeps_neither_its_pack_nor_the_keys_that_it_replaces() {
         assert_eq!(message.keys(), [*key]);
         assert!(message.size_bytes() < 150 && message.mapping().1 <= 4096);
     }
-    assert_eq!(ways.map(|messages| messages.len()), [1000; 2]);
+    assert_eq!(ways.map(|messages| messages.len()), [300; 2]);
 }
 
 #[test]

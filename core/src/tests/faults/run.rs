@@ -423,7 +423,7 @@ impl Run {
             }
             assert!(found.contains(body), "{name} was acknowledged and is not there");
             if let Some(offset) = offset {
-                let message = store.read_at(PhysicalOffset::new(offset)).unwrap();
+                let message = store.read_record_at(PhysicalOffset::new(offset)).unwrap();
                 assert_eq!(message.body(), body, "{name} lies elsewhere");
             }
         }

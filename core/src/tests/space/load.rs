@@ -207,7 +207,8 @@ impl<'d> Load<'d> {
         }
         self.store.dispatch_all().unwrap();
         let key = format!("0-{}", self.jobs.len() - 1);
-        assert_eq!(self.store.query_key("t", &key, 0, i64::MAX, 9).unwrap().len(), 1, "{self}");
+        let found = self.store.query_key("t", &key, 0, i64::MAX, 9).unwrap();
+        assert_eq!(found.len(), if is_pack(self.jobs.len() - 1) { 2 } else { 1 }, "{self}");
     }
 
     fn unfinished(&self) -> usize {

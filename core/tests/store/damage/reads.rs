@@ -96,8 +96,11 @@ impl<'a> Expected<'a> {
         let mut offsets = BTreeSet::new();
         for message in found {
             let at = message.physical_offset().get();
-            let original = self.scene.originals.iter().find(|it| it.range.start == at);
-            let is_right = original.is_some_and(|it| is_asked(it) && it.bytes == message.bytes());
+            let original = self.scene.originals.iter().find(|it| it.range.contains(&at));
+            let is_right = original.is_some_and(|it| {
+                let packed = it.unpacked.get((at - it.range.start) as usize);
+                is_asked(it) && [Some(&it.bytes), packed].contains(&Some(&message.bytes().to_vec()))
+            });
             assert!(is_right && offsets.insert(at), "{self}: {call} has a wrong message at {at}");
         }
         let asked = self.required.iter().filter(|it| is_asked(it));
@@ -231,10 +234,12 @@ impl<'a> Expected<'a> {
         let Some(found) = self.answer("unpack", found) else { return };
         for original in self.required.iter().filter(|it| it.is_message()) {
             let start = PhysicalOffset::new(original.range.start);
-            let own = found.iter().filter(|it| it.physical_offset() == start);
-            let bodies: Vec<_> = own.map(MessageView::body).collect();
+            let own =
+                found.iter().filter(|it| original.range.contains(&it.physical_offset().get()));
+            let records: Vec<_> = own.map(MessageView::bytes).collect();
             let is_skipped = scan.skipped().iter().any(|range| range.contains(&start));
-            let is_right = if is_skipped { bodies.is_empty() } else { bodies == original.unpacked };
+            let is_right =
+                if is_skipped { records.is_empty() } else { records == original.unpacked };
             assert!(is_right, "{self}: the record at {start} has wrong messages");
         }
     }

@@ -37,7 +37,7 @@ pub(super) struct Original {
     pub(super) key: String,
     pub(super) id: String,
     pub(super) bytes: Vec<u8>,
-    /// The bodies of the messages in it.
+    /// The records of the messages in it, without any compression.
     pub(super) unpacked: Vec<Vec<u8>>,
 }
 
@@ -242,7 +242,7 @@ fn note(store: &Store, batch_start: u64, originals: &mut Vec<Original>) {
             key: message.keys().first().map(ToString::to_string).unwrap_or_default(),
             id: message.offset_message_id(),
             bytes: message.bytes().to_vec(),
-            unpacked: message.unpack().unwrap().iter().map(|it| it.body().to_vec()).collect(),
+            unpacked: message.unpack().unwrap().iter().map(|it| it.bytes().to_vec()).collect(),
         }
     }));
 }

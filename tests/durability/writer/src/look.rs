@@ -261,7 +261,7 @@ impl Case {
 
 /// The CRC-32 of the record at `offset`, if there is one with this size.
 fn at(store: &Store, offset: u64, size: u64) -> Option<u32> {
-    let message = store.read_at(PhysicalOffset::new(offset)).ok()?;
+    let message = store.read_record_at(PhysicalOffset::new(offset)).ok()?;
     let bytes = message.bytes();
     (bytes.len() as u64 == size).then(|| crc32fast::hash(bytes))
 }

@@ -125,7 +125,8 @@ impl Scan {
         if self.is_reverse() { record.reverse_start() } else { record.physical_offset() }
     }
 
-    /// Moves back before the last message of a read, so that the next read returns it again.
+    /// Moves back before the message after which a sink has ended a read, so that the next read
+    /// returns it again.
     #[doc(hidden)]
     pub fn put_back(&mut self, message: &MessageView) {
         if message.record().is_unpacked() {

@@ -60,10 +60,7 @@ impl Asked {
             if !self.locator.prepare(asked.clone(), &mut self.credit_bytes) {
                 return None;
             }
-            let part = direction.orient(match direction {
-                Direction::Forwards => self.locator.first_in(asked),
-                Direction::Backwards => self.locator.last_in(asked),
-            });
+            let part = direction.ask(&mut *self.locator, asked);
             debug_assert!(part.end > range.start, "{part:?} is no answer for {range:?}");
             self.part = if part.end > range.start { part } else { range.clone() };
         }

@@ -46,6 +46,14 @@ pub enum Direction {
 }
 
 impl Direction {
+    /// The next part of a range that a locator leaves in, [oriented](Self::orient).
+    pub(super) fn ask(self, locator: &mut dyn Locator, range: Range<u64>) -> Range<u64> {
+        self.orient(match self {
+            Self::Forwards => locator.first_in(range),
+            Self::Backwards => locator.last_in(range),
+        })
+    }
+
     /// Turns a range of physical offsets into one of numbers that rise as the scan advances, or
     /// such a range back. So the same code serves both directions.
     #[inline]
@@ -55,5 +63,47 @@ impl Direction {
             Self::Forwards => range,
             Self::Backwards => !range.end..!range.start,
         }
+    }
+}
+
+/// Leaves in what either of two locators does. Only the first one needs credit.
+#[derive(Debug)]
+pub(crate) struct Either {
+    direction: Direction,
+    /// Each with its last answer, oriented.
+    locators: [(Box<dyn Locator>, Range<u64>); 2],
+}
+
+impl Either {
+    pub(crate) fn new(direction: Direction, locators: [Box<dyn Locator>; 2]) -> Self {
+        Self { direction, locators: locators.map(|locator| (locator, 0..0)) }
+    }
+
+    fn next_in(&mut self, range: &Range<u64>) -> Range<u64> {
+        let direction = self.direction;
+        let position = direction.orient(range.clone()).start;
+        let [one, other] = self.locators.each_mut().map(|(locator, part)| {
+            if part.end <= position {
+                *part = direction.ask(&mut **locator, range.clone());
+            }
+            part.start.max(position)..part.end
+        });
+        let is_first = (one.start, other.end) < (other.start, one.end);
+        direction.orient(if is_first { one } else { other })
+    }
+}
+
+impl Locator for Either {
+    fn prepare(&mut self, range: Range<u64>, credit_bytes: &mut u64) -> bool {
+        let (first, part) = &mut self.locators[0];
+        part.end > self.direction.orient(range.clone()).start || first.prepare(range, credit_bytes)
+    }
+
+    fn first_in(&mut self, range: Range<u64>) -> Range<u64> {
+        self.next_in(&range)
+    }
+
+    fn last_in(&mut self, range: Range<u64>) -> Range<u64> {
+        self.next_in(&range)
     }
 }

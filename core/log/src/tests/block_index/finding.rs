@@ -103,9 +103,9 @@ fn appends_and_a_walk_write_the_same_entries() {
     for (tags, stored, unpacked) in
         [("pair", 1, 1), ("field", 1, 1), ("small", 1, 1), ("inner", 1, 3)]
     {
-        let (count, bytes) = check(&log, &tagged(tags));
+        let (count, bytes) = check(&log, &tagged(tags).unpack(false));
         assert!(count == stored && bytes <= 2 * OPEN_BYTES, "{tags}: {count} in {bytes}");
-        assert_eq!(check(&log, &tagged(tags).unpack(true)).0, unpacked);
+        assert_eq!(check(&log, &tagged(tags)).0, unpacked);
     }
     assert_eq!(check(&log, &tagged("inner").topic("packs").unpack(true)).0, 1);
 

@@ -59,16 +59,16 @@ fn a_long_search_returns_to_its_caller_unless_it_waits() {
 }
 
 #[test]
-fn a_window_does_not_end_inside_a_pack() {
+fn a_window_ends_inside_a_pack() {
     let scene = Scene::new(FlushMode::Async);
     let log = scene.open().unwrap();
     let items = encode_batch(&[Message::new("t", b"x"); 3]).unwrap();
     let batch = EncodedBatch { shared: Message::new("t", b""), items: &items };
     let first = log.append_packed(&batch, Compression::Lz4).unwrap();
     log.append_packed(&batch, Compression::Lz4).unwrap();
-    let mut scan = log.scan_with(&ScanOptions::new().unpack(true)).unwrap();
-    assert_eq!(read(&mut scan, FirstMessage::Search, 1).count, 3);
-    assert_eq!(scan.offset(), first.end_offset());
+    let mut scan = log.scan_with(&ScanOptions::new()).unwrap();
+    assert_eq!(read(&mut scan, FirstMessage::Search, 1).count, 1);
+    assert_eq!(scan.offset().get(), first.physical_offset.get() + 1);
 }
 
 #[test]

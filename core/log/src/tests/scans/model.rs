@@ -370,11 +370,10 @@ const READERS: [Reader; 4] = [
     |scan, count, found| {
         let mut messages = Vec::new();
         for _ in 0..2 {
-            let sink = Sink::Views { views: &mut messages, max: count };
+            let sink = Sink::Views { views: &mut messages, max: count + 1 };
             scan.read_ahead(FirstMessage::Wait(Duration::ZERO), usize::MAX, sink)?;
-            // The program gets the first message of a read, whatever follows.
-            if messages.len() > 1 {
-                scan.put_back(&messages.remove(messages.len() - 1));
+            if messages.len() > count {
+                scan.put_back(&messages.remove(count));
             }
             found.extend(messages.iter().map(|message| id_of(message.record())));
             assert!(scan.unpin());

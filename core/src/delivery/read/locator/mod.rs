@@ -67,14 +67,14 @@ impl Reading {
         selection: &Selection,
         direction: Direction,
     ) -> Option<Box<dyn Locator>> {
-        let Selection { topic, queue_id, unpacks, store_times, .. } = selection;
+        let Selection { topic, queue_id, filter, store_times, .. } = selection;
         let entries = match selection.key.as_ref().filter(|_| self.index.is_some()) {
             Some(key) => Entries::OfKey { topic: topic.clone(), key: key.clone() },
-            None => {
-                // A queue has only the tag of a pack itself.
-                let filter = selection.filter.clone().filter(|_| !unpacks);
-                Entries::OfQueues { topic: topic.clone()?, queue_id: *queue_id, filter }
-            }
+            None => Entries::OfQueues {
+                topic: topic.clone()?,
+                queue_id: *queue_id,
+                filter: filter.clone(),
+            },
         };
         let begins_at_time = match direction {
             Direction::Forwards => *store_times.start() > i64::MIN,
@@ -82,9 +82,9 @@ impl Reading {
         };
         // After the jump to a time, the topic may turn out to be a common one. And the block index
         // finds a rare tag without reading the units of all other messages.
-        let waits = (begins_at_time || selection.needs_tag())
-            && matches!(entries, Entries::OfQueues { .. });
-        Some(Box::new(EntryLocator {
+        let is_of_queues = matches!(entries, Entries::OfQueues { .. });
+        let waits = (begins_at_time || selection.needs_tag()) && is_of_queues;
+        let locator = Box::new(EntryLocator {
             reading: self.clone(),
             origin: Origin::here(),
             entries,
@@ -93,7 +93,12 @@ impl Reading {
             load_at_bytes: LOAD_BYTES,
             merge: None,
             has_given_up: false,
-        }))
+        });
+        Some(if is_of_queues {
+            selection.with_packs(locator, &self.log, direction)
+        } else {
+            locator
+        })
     }
 }
 

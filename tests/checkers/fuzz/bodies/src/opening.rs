@@ -143,7 +143,7 @@ fn messages(store: &Store, verified: bool) -> Vec<u64> {
         };
         check(&message, verified);
         let offset = message.physical_offset();
-        let alone = store.read_at(offset);
+        let alone = store.read_record_at(offset);
         match alone {
             Ok(alone) => assert_eq!(alone.bytes(), message.bytes()),
             Err(error) => {
