@@ -1223,12 +1223,11 @@ typedef struct cairn_scan_options {
     // If this is not 0, the scan ends where the log is synced, in each flush mode. It asks the
     // writer for no sync. If no writer lives, it syncs the files itself.
     uint32_t durable;
-    // If this is not 0, the scan returns the messages of a pack or an inner batch one by one, and
-    // each body without its compression. The filter and the key then test each message.
-    //
-    // Until the last message of a pack, `end_offset` and the cursor's offset stay before the pack.
-    // So a scan that begins there repeats a half-read pack. A pack that cannot be taken apart is
-    // damage.
+    // A scan returns the messages of a pack or an inner batch one by one in any case, unless
+    // `whole_packs` is set. If this is not 0, each record also comes without its compression, and
+    // so does each message of a pack that has fewer bytes than messages. Version 0.6 can have
+    // stored such a pack. Its messages share one physical offset, so a scan that continues there
+    // repeats them.
     uint32_t unpack;
     // Must be 0.
     uint32_t reserved;
@@ -1250,6 +1249,11 @@ typedef struct cairn_scan_options {
     // durable messages, and cannot be a reverse one. It holds the name until it is freed or its
     // store is closed. Meanwhile, others get `CAIRN_STATUS_STORE_LOCKED`.
     struct cairn_str name;
+    // If this is not 0, the scan returns each pack or inner batch as one message, and cannot begin
+    // inside one. `unpack` must then be 0.
+    uint32_t whole_packs;
+    // Must be 0.
+    uint32_t reserved_2;
 } cairn_scan_options;
 
 // Gets a damaged range of the log that `cairn_store_scan_with` has skipped: the physical offset of
@@ -1264,9 +1268,9 @@ typedef struct cairn_cursor_message {
     struct cairn_str topic;
     // The body that was appended, also if it is stored compressed.
     struct cairn_bytes body;
-    // The physical offset of the record.
+    // The physical offset of the message. Message number i of a pack has that of the pack plus i.
     int64_t physical_offset;
-    // The physical offset after the record.
+    // The physical offset at which a scan continues after the message.
     int64_t end_offset;
     // The queue offset of the message. The cursor of a queue gives the one in that queue.
     int64_t queue_offset;
@@ -2153,9 +2157,9 @@ cairn_status cairn_store_append_batch_if(struct cairn_store *store,
 // Appends an encoded batch as one compressed message: a pack. Any topic takes it. `compression` is
 // a `cairn_compression`. The other arguments are those of `cairn_store_append_batch`.
 //
-// The pack has the fields of `shared`, also a delay or a unique key. Queues, the index, consumers
-// and RocketMQ see one message with these fields. A scan with `unpack` returns the messages in it,
-// and so does `cairn_message_view_unpack`.
+// The pack has the fields of `shared`, also a delay or a unique key. Scans and look-ups return
+// the messages in it one by one. Queues, consumers and RocketMQ see one message with these fields,
+// which `cairn_message_view_unpack` takes apart.
 //
 // Gives `CAIRN_STATUS_BODY_TOO_LARGE` if `items` has more than `max_message_size_bytes`.
 //
@@ -2293,7 +2297,7 @@ void cairn_batch_items_free(struct cairn_batch_items *items);
 // Also in cairnlog-lite.
 const char *cairn_read_outcome_name(int32_t outcome);
 
-// Reads the message whose record begins at a physical offset.
+// Reads the message that has a physical offset, also one in a pack.
 //
 // Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`, `CAIRN_STATUS_NOT_A_RECORD` or
 // `CAIRN_STATUS_CORRUPTION` if there is none.
@@ -2398,7 +2402,7 @@ cairn_status cairn_message_view_content(const struct cairn_message_view *view,
                                         struct cairn_bytes *out_content,
                                         struct cairn_error **out_error);
 
-// Gives the messages in a pack or an inner batch, as a scan with `unpack` returns them. Any other
+// Gives the messages in a pack or an inner batch, as a scan returns them. Any other
 // message gives itself, without its compression. The batch has no next offset.
 //
 // Gives `CAIRN_STATUS_CORRUPTION` if the message cannot be taken apart.

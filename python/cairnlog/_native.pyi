@@ -225,10 +225,12 @@ class MessageView:
         """
     @builtins.property
     def physical_offset(self) -> int:
-        """The physical offset of the record: its byte position in the log."""
+        """The physical offset of the record: its byte position in the log. Message number i of a
+        pack has that of the pack plus i.
+        """
     @builtins.property
     def end_offset(self) -> int:
-        """The physical offset after the last byte of the record."""
+        """The physical offset at which a scan continues after this message."""
     @builtins.property
     def queue_offset(self) -> int:
         """The queue offset of the message: its index in the queue."""
@@ -275,15 +277,19 @@ class MessageView:
     def content(self) -> bytes:
         """The body as bytes. Raises CorruptionError if it cannot be decompressed."""
     def unpack(self) -> list[MessageView]:
-        """Returns the messages in a pack or an inner batch, as `scan(unpack=True)` does. Any
-        other message gives a list with itself, without its compression.
+        """Returns the messages in a pack or an inner batch, as `scan` does. Any other message
+        gives a list with itself, without its compression.
 
         Raises CorruptionError if the message cannot be taken apart.
         """
     def text(self) -> str:
-        """The content as text. Raises UnicodeDecodeError if it is not UTF-8."""
+        """The content as text. Raises UnicodeDecodeError if it is not UTF-8, and
+        InvalidArgumentError for a whole pack or inner batch.
+        """
     def json(self) -> Any:
-        """The value of a content that is JSON. Raises ValueError if it is not."""
+        """The value of a content that is JSON. Raises ValueError if it is not, and
+        InvalidArgumentError for a whole pack or inner batch.
+        """
     def property(self, name: str) -> str | None:
         """The value of one property, or None."""
     def __eq__(self, other: object, /) -> bool: ...
@@ -1585,8 +1591,8 @@ class QueueAppender:
 class ReadableStore:
     """The reading methods that `Store` and `StoreReader` share. Any thread may call any method."""
     def read_at(self, offset: int) -> MessageView:
-        """Returns the message whose record begins at this physical offset. Raises OffsetError if
-        there is none.
+        """Returns the message that has this physical offset, also one in a pack. Raises
+        OffsetError if there is none.
         """
     def read_log(
         self, from_offset: int, *, max_messages: int = 32, max_bytes: int = 4194304
@@ -1640,10 +1646,11 @@ class ReadableStore:
           on_damage: "fail" raises CorruptionError at a damaged record, and stays there.
               "skip" continues with the next intact one, lists the range in `skipped`, and
               logs a warning; default "fail"
-          unpack: whether to return the messages of a pack or an inner batch one by one, and
-              each body without its compression. The filter and the key then test each
-              message. Until the last message of a pack, `offset` and `end_offset` stay before
-              the pack; default False
+          unpack: False returns each pack or inner batch as one message. True also returns
+              each record without its compression, and each message of a pack that has fewer
+              bytes than messages. Version 0.6 can have stored such a pack. Its messages share
+              one physical offset; default None: the messages of packs and inner batches come
+              one by one
           name: the name under which the store keeps the position that `Scan.commit` saves: 1
               to 127 letters, digits, %, -, _ and |. The scan begins there, and with a new
               name at the oldest message. A `from_offset` replaces the position at once. The
@@ -2518,9 +2525,9 @@ class Store(ReadableStore):
           compression: "zstd", "lz4" or None; default "zstd"
 
         The other arguments are those of `Store.append`, also a delay or a unique key, and are
-        those of the pack. Queues, `query_key`, consumers and RocketMQ see one message with
-        these fields. `scan(unpack=True)` returns the messages in it, and so does
-        `MessageView.unpack`. They can differ only in body, flag, tag, keys and properties.
+        those of the pack. Its messages can differ only in body, flag, tag, keys and
+        properties. Scans and look-ups return them one by one. Queues, consumers and RocketMQ
+        see one message with the fields of the pack, which `MessageView.unpack` takes apart.
         """
     def append_inner_batch(
         self,
@@ -2534,8 +2541,8 @@ class Store(ReadableStore):
         wait_store_ok: bool = True,
         **rare: Unpack[_RareFields],
     ) -> AppendResult:
-        """Like `append_batch`, but stores all messages in one record. You read it as one
-        message, whose body is `items`, or one by one with `scan(unpack=True)`.
+        """Like `append_batch`, but stores all messages in one record. A queue has it as one
+        message, whose body is `items`. Scans and look-ups return the messages one by one.
 
         A topic takes either inner batches or other messages. The first append decides.
 

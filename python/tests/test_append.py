@@ -198,7 +198,7 @@ def test_a_batch_becomes_consecutive_records(store: Store) -> None:
 def test_an_inner_batch_becomes_one_record(store: Store) -> None:
     items = cairnlog.encode_batch(Message("orders", body) for body in (b"a", b"b"))
     placed = store.append_inner_batch("orders", items)
-    (found,) = store.scan()
+    (found,) = store.scan(unpack=False)
     assert bytes(found.body) == items
     assert found.property("INNER_NUM") == "2"
     assert store.next_queue_offset("orders", 0) == placed.queue_offset + 2

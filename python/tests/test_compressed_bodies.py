@@ -71,11 +71,12 @@ def test_a_body_of_several_frames_is_read_whole(open_store: OpenStore, compressi
 
 
 def test_a_pack_of_several_frames_gives_all_its_messages(store: Store) -> None:
-    packs = [store.append_packed("orders", [TEXT, last]) for last in (b"first", b"second")]
-    first, second = (store.read_at(it.physical_offset) for it in packs)
+    for last in (b"first", b"second"):
+        store.append_packed("orders", [TEXT, last])
+    first, second = store.scan(unpack=False)
     body = stored_body(first) + stored_body(second)
-    placed = store.append("both", body, sys_flag=0x201, properties=first.properties)
-    found = [bytes(it.body) for it in store.read_at(placed.physical_offset).unpack()]
+    store.append("both", body, sys_flag=0x201, properties=first.properties)
+    found = [bytes(it.body) for it in store.scan(topic="both")]
     assert found == [TEXT, b"first", TEXT, b"second"]
 
 

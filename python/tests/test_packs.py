@@ -53,7 +53,10 @@ def test_a_pack_takes_bodies_messages_and_encoded_items(any_store):
     store.append_packed("orders", cairnlog.encode_batch([tagged]), compression=None)
     store.append_packed("orders", iter(BODIES), compression="lz4")
     store.flush()
-    assert [stored_sys_flag(it) for it in store.scan(topic="orders", unpack=False)][1:] == [0, 0x101]
+    assert [stored_sys_flag(it) for it in store.scan(topic="orders", unpack=False)][1:] == [
+        0,
+        0x101,
+    ]
     messages = list(store.scan(topic="orders"))
     assert bodies(messages) == [b"a", b"b", b'{"c":1}', b"1 fig", b"1 fig", *BODIES]
     assert [it.end_offset for it in messages[:4]] == [1, 2, 3, placed.end_offset]

@@ -300,20 +300,21 @@ def check_packs(store: ReadableStore, copy: Copy) -> None:
     """Checks that each record is as it was stored, and that each way to it gives its messages."""
     for topic in {record["topic"] for record in copy.manifest["records"]}:
         records = [record for record in copy.manifest["records"] if record["topic"] == topic]
-        check_contents(list(store.scan(topic=topic, unpack=True)), records)
+        for unpack in (None, True):
+            check_contents(list(store.scan(topic=topic, unpack=unpack)), records)
         for found, record in zip(store.scan(topic=topic, unpack=False), records, strict=True):
             assert found.physical_offset == record["physical_offset"]
             assert found.queue_offset == record["queue_offset"]
             stored_sys_flag = int.from_bytes(found.record[36:40])
             assert stored_sys_flag & COMPRESSION_BITS == record["compression_flag"]
             check_contents(found.unpack(), [record])
-            check_contents(store.read_at(record["physical_offset"]).unpack(), [record])
+            offsets = range(found.physical_offset, found.physical_offset + len(record["contents"]))
+            check_contents([store.read_at(offset) for offset in offsets], [record])
             if not copy.has_queues:
                 continue
             with store.read(topic, 0, record["queue_offset"], max_messages=1) as batch:
                 check_contents(batch[0].unpack(), [record])
-            (by_key,) = store.query_key(topic, record["key"])
-            check_contents(by_key.unpack(), [record])
+            check_contents(store.query_key(topic, record["key"]), [record])
         if topic == "failing":
             check_contents(list(store.scan(topic="%DLQ%failing", unpack=True)), records)
 
@@ -352,6 +353,14 @@ def test_packs_and_compressed_messages_give_their_contents(kept: Path, tmp_path:
         placed = store.append_packed("readings", ["one", "more"], compression="zstd", queue_id=0)
         assert placed.queue_offset == len(packs)
     copy.verify()
+    if copy.has_queues:
+        shutil.rmtree(copy.path / "index")
+        with copy.open() as store:
+            keyed = [told for record in packs for told in record["contents"] if "keys" in told]
+            for told in (keyed[0], keyed[-1]):
+                found = store.query_key("readings", told["keys"][0])
+                assert told["text"] * told["repeats"] in [message.text() for message in found]
+        copy.verify()
 
 
 @pytest.mark.parametrize("kept", REFUSING_STORES, ids=name_of)

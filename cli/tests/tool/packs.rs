@@ -42,10 +42,9 @@ fn each_command_prints_the_messages_of_a_pack() {
     let (_directory, store) = new_store();
     let writer = cairnlog::Store::open(&store, &cairnlog::StoreOptions::default()).unwrap();
     let lines = orders(0..100);
-    let keys = [["even"], ["odd"]];
-    let item =
-        |(line, keys): (_, &[_; 1])| cairnlog::Message::new("T", str::as_bytes(line)).keys(keys);
-    let items: Vec<_> = lines.lines().zip(keys.iter().cycle()).map(item).collect();
+    let items: Vec<_> = (lines.lines().zip([&["even"], &["odd"]].into_iter().cycle()))
+        .map(|(line, keys)| cairnlog::Message::new("T", line.as_bytes()).keys(keys))
+        .collect();
     let items = &cairnlog::encode_batch(&items).unwrap();
     let batch = cairnlog::EncodedBatch { shared: cairnlog::Message::new("T", b""), items };
     writer.append_packed(&batch, cairnlog::Compression::Zstd).unwrap();

@@ -66,8 +66,7 @@ int main(int argc, char **argv) {
     while (scanf("%31s %31s %31s %31s %" SCNu32 " %" SCNu32 " %" SCNd32 " %c %zu"
                  " %31s %31s %31s",
                  from_text, until_text, topic, tags, &options.reverse, &options.durable,
-                 &options.on_damage, &unpack, &count, key, from_time_text,
-                 until_time_text) == 12) {
+                 &options.on_damage, &unpack, &count, key, from_time_text, until_time_text) == 12) {
         options.unpack = unpack == '1';
         options.whole_packs = unpack == '0';
         int64_t from_time = atoll(from_time_text), until_time = atoll(until_time_text);

@@ -17,6 +17,8 @@ static void take(const char *who, const cairn_message_view *message, struct foll
                  bool may_repeat) {
     struct head head;
     uint64_t id = check_message(message, &head);
+    // The copies in a pack count as one message, at the last one.
+    if (message->end_offset == message->physical_offset + 1) return;
     struct queue_end *end = &follower->ends[head.queue_id];
     if (head.queue_offset == end->next_offset && head.previous_id == end->last_id) {
         *end = (struct queue_end){head.queue_offset + 1, id};

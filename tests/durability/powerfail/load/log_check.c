@@ -46,7 +46,11 @@ static bool take_message(const cairn_message_view *message, void *user_data) {
 
 void check_log(int64_t min_offset, struct found_queue found[QUEUES]) {
     struct scan scan = {.queues = found, .first_offset = -1};
-    MUST(cairn_store_scan(store, TOPIC, min_offset, 0, take_message, &scan, &error));
+    cairn_scan_options options = CAIRN_SCAN_OPTIONS_INIT;
+    options.topic = TOPIC;
+    options.from_offset = &min_offset;
+    options.whole_packs = true;
+    MUST(cairn_store_scan_with(store, &options, 0, take_message, nullptr, &scan, &error));
     for (int queue_id = 0; queue_id < QUEUES; queue_id++) {
         struct queue_end confirmed = marks.confirmed[queue_id];
         if (scan.confirmed_ids[queue_id] != confirmed.last_id) {

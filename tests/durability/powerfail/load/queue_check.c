@@ -43,10 +43,12 @@ static void check_key(int32_t queue_id, int64_t queue_offset, int64_t physical_o
     char text[MAX_KEY_BYTES];
     cairn_str key = write_key(text, queue_id, queue_offset);
     cairn_batch *batch = nullptr;
-    MUST(cairn_store_query_key(store, TOPIC, key, 0, INT64_MAX, 2, &batch, &error));
-    if (cairn_batch_len(batch) != 1 || physical_offset_in(batch, 0) != physical_offset) {
-        FAULT("the key %s gives %zu messages, and not exactly the one at %" PRId64, text,
-              cairn_batch_len(batch), physical_offset);
+    MUST(cairn_store_query_key(store, TOPIC, key, 0, INT64_MAX, PACKED_COPIES + 1, &batch, &error));
+    const size_t count = cairn_batch_len(batch);
+    if ((count != 1 && count != PACKED_COPIES) || physical_offset_in(batch, 0) != physical_offset ||
+        physical_offset_in(batch, count - 1) != physical_offset + (int64_t)count - 1) {
+        FAULT("the key %s gives %zu messages, and not exactly those at %" PRId64, text, count,
+              physical_offset);
     }
     cairn_batch_free(batch);
 }
