@@ -175,7 +175,7 @@ fn try_updates(expected: &Expected<'_>, scene: &Scene, random: &mut TestRng) -> 
         let reader = Store::open_reader(path, &scene.options).unwrap();
         for original in earlier {
             let is_dropped = original.range.start < first && has_dropped(path, &original.bytes);
-            let found = reader.read_at(PhysicalOffset::new(original.range.start));
+            let found = reader.read_record_at(PhysicalOffset::new(original.range.start));
             let is_kept = found.is_ok_and(|message| message.bytes() == original.bytes);
             assert!(is_kept || is_dropped, "{expected}: an update has lost {:?}", original.range);
         }
