@@ -88,7 +88,7 @@ def _queue_iterator[**P](
         begin = partial(getattr(self._native, method.__name__), *arguments, **named)
         # On a cluster, this asks the brokers.
         is_remote = str(self.path).startswith("rocketmq:")
-        tail = _OpeningTail(begin, timeout) if is_remote else AsyncTail(begin(), timeout)
+        tail = _RemoteTail(begin, timeout) if is_remote else AsyncTail(begin(), timeout)
         tail._is_here = self._is_here
         return tail
 
@@ -103,10 +103,7 @@ def _log_iterator[**P](
     def call(self: Any, /, *arguments: Any, **named: Any) -> AsyncScan:
         timeout = _checked(named.pop("timeout", None)) if waits else 0
         self._catch_up()
-        begin = partial(getattr(self._native, method.__name__), *arguments, **named)
-        # A name is synced when it opens.
-        has_name = named.get("name") is not None
-        scan = _NamedScan(begin, timeout) if has_name else AsyncScan(begin(), timeout)
+        scan = AsyncScan(getattr(self._native, method.__name__)(*arguments, **named), timeout)
         scan._is_here = self._is_here
         return scan
 
@@ -770,10 +767,7 @@ class _TailWaits:
 class AsyncScan(AsyncTail):
     """An iterator over the log, from :meth:`AsyncReadableStore.scan` or
     :meth:`AsyncReadableStore.tail_log`. It reads up to 1 MiB of older messages at a time. While you
-    take these, it lets other tasks run every few milliseconds.
-
-    A scan with a ``name`` opens on another thread. An error of that is raised by ``async with``, or
-    by the first wait."""
+    take these, it lets other tasks run every few milliseconds."""
 
     def __init__(self, scan: Scan, timeout: Seconds | None = None) -> None:
         """Wraps an iterator of a store."""
@@ -842,10 +836,10 @@ class AsyncScan(AsyncTail):
         super().close()
 
 
-class _OpeningTail(AsyncTail):
+class _RemoteTail(AsyncTail):
     """Opens its iterator on another thread. An error of that is raised by the first wait."""
 
-    def __init__(self, begin: Callable[[], Tail | Scan], timeout: Seconds | None) -> None:
+    def __init__(self, begin: Callable[[], Tail], timeout: Seconds | None) -> None:
         opener = ThreadPoolExecutor(1, "cairnlog-tail")
         self._opened, self._timeout = opener.submit(begin), timeout
         opener.shutdown(wait=False)
@@ -857,22 +851,19 @@ class _OpeningTail(AsyncTail):
             super().__init__(self._opened.result(), self._timeout)
             self._is_open, self._is_here = True, is_here
 
-    async def _wait_until_open(self) -> None:
-        if not self._is_open:
-            await asyncio.shield(asyncio.wrap_future(self._opened))
-            self._finish_opening()
-
     @property
     def offset(self) -> int:
         self._finish_opening()
         return super().offset
 
     async def next_message(self, timeout: Seconds | None = None) -> MessageView | None:
-        await self._wait_until_open()
+        if not self._is_open:
+            await asyncio.shield(asyncio.wrap_future(self._opened))
+            self._finish_opening()
         return await super().next_message(timeout)
 
     def close(self) -> None:
-        def close_opened(opened: Future[Tail | Scan]) -> None:
+        def close_opened(opened: Future[Tail]) -> None:
             if opened.exception() is None:
                 opened.result().close()
 
@@ -880,40 +871,6 @@ class _OpeningTail(AsyncTail):
             super().close()
         else:
             self._opened.add_done_callback(close_opened)
-
-
-class _NamedScan(_OpeningTail, AsyncScan):
-    """A scan with a name, which opens on another thread."""
-
-    @property
-    def skipped(self) -> list[range]:
-        return super().skipped if self._is_open else []
-
-    async def next_contents(self) -> list[bytes]:
-        await self._wait_until_open()
-        return await super().next_contents()
-
-    async def commit(self) -> None:
-        await self._wait_until_open()
-        await super().commit()
-
-    async def aclose(self) -> None:
-        # The name must be free when this returns.
-        await asyncio.gather(self._wait_until_open(), return_exceptions=True)
-        self.close()
-
-    async def __anext__(self) -> MessageView:
-        if not self._is_open:
-            await self._wait_until_open()
-        return await super().__anext__()
-
-    async def __aenter__(self) -> Self:
-        try:
-            await self._wait_until_open()
-        except BaseException:
-            self.close()
-            raise
-        return self
 
 
 class _Appended(Coroutine[Any, Any, AppendResult]):

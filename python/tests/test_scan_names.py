@@ -82,28 +82,3 @@ def test_an_event_loop_waits_and_commits(tmp_path):
             assert [message.text() async for message in store.scan(name="uplink")] == ["b"]
 
     asyncio.run(asyncio.wait_for(main(), LONG))
-
-
-def test_an_event_loop_opens_a_name_on_another_thread(tmp_path):
-    class Recording:
-        def __init__(self, native):
-            self.native, self.threads = native, []
-
-        def __getattr__(self, name):
-            return getattr(self.native, name)
-
-        def scan(self, **named):
-            self.threads.append(threading.current_thread())
-            return self.native.scan(**named)
-
-    async def main():
-        async with await AsyncStore.open(tmp_path) as store:
-            recording = store._native = Recording(store._native)
-            async with store.scan(name="uplink") as scan:
-                assert (scan.offset, scan.skipped) == (0, [])
-                with pytest.raises(cairnlog.Error, match="holds this name"):
-                    await store.scan(name="uplink").commit()
-            assert await store.scan(name="uplink").next_contents() == []
-            assert threading.current_thread() not in recording.threads
-
-    asyncio.run(asyncio.wait_for(main(), LONG))
