@@ -185,7 +185,7 @@ pub(crate) struct Append {
     ///
     /// A pack has the lines that were read together, so those of a slow pipe do not wait. A line
     /// that comes alone is stored as an ordinary message, which is smaller. Consumers get a pack as
-    /// one message. With --acks and --ids, each line has the position of its pack.
+    /// one message. With --acks and --ids, each line has its own physical offset and id.
     #[arg(long, value_name = "lz4|zstd", conflicts_with_all = ["compression", "format", "queues",
           "key_separator", "every", "unique_key", "debounce_key", "if_queue_offset", "inflight"])]
     pub(crate) pack: Option<Compression>,

@@ -19,7 +19,8 @@ impl MessageShape {
     pub(crate) fn body_of<'a>(&self, record: &RecordView<'a>) -> cairnlog::Result<Cow<'a, [u8]>> {
         match &self.format {
             Some(template) if !template.has_body() => Ok(Cow::default()),
-            _ => record.content(),
+            _ if self.json => record.content(),
+            _ => record.check_is_text().and_then(|()| record.content()),
         }
     }
 }

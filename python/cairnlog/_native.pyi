@@ -1618,7 +1618,7 @@ class ReadableStore:
         reverse: bool = False,
         durable: bool = False,
         on_damage: Literal["fail", "skip"] = "fail",
-        unpack: bool = False,
+        unpack: bool | None = None,
         name: str | None = None,
     ) -> Scan:
         """Returns an iterator over the log that stops at its end.

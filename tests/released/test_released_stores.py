@@ -138,15 +138,16 @@ def check_messages(store: ReadableStore, copy: Copy) -> None:
     for told in copy.manifest["messages"]:
         topic, queue_id, offset = told["topic"], told["queue_id"], told["queue_offset"]
         check_message(log[topic, queue_id, offset], told)
-        if "physical_offset" in told:
-            check_message(store.read_at(told["physical_offset"]), told)
+        record = log[topic, queue_id, offset]
+        messages = record.unpack() if record.property("INNER_NUM") else [record]
+        assert store.read_at(record.physical_offset) == messages[0]
         if not copy.has_queues:
             continue
         with store.read(topic, queue_id, offset, max_messages=1) as batch:
             check_message(batch[0], told)
         for key in told.get("keys", []):
             by_key = store.query_key(topic, key, max_messages=1000)
-            assert log[topic, queue_id, offset] in by_key, (topic, key)
+            assert all(message in by_key for message in messages), (topic, key)
 
 
 def bodies(store: Store, topic: str, queue_id: int, count: int) -> Counter[str]:

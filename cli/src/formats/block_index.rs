@@ -81,18 +81,21 @@ impl Entry {
         };
         let mut tag = None;
         let mut is_pack = false;
+        let mut has_tags = true;
         for (name, value) in PropertyIter::new(record.own_properties_raw()) {
             if name == b"TAGS" {
                 tag = Some(value);
             } else if name == PROPERTY_PACK.as_bytes() {
                 is_pack = value == b"1";
+            } else if name == b"CAIRN_PACK_HAS" {
+                has_tags = value.contains(&b't');
             }
         }
-        let has_items = is_pack || record.sys_flag() & INNER_BATCH != 0;
+        let has_other_tags = is_pack && has_tags || record.sys_flag() & INNER_BATCH != 0;
         (self.oldest_ms..=self.newest_ms).contains(&record.store_timestamp_ms())
             && has(topic.choice, topic.mask)
             && tag.is_none_or(has_tag)
-            && (!has_items || has_tag(b""))
+            && (!has_other_tags || has_tag(b""))
     }
 }
 

@@ -120,6 +120,11 @@ impl Snapshot {
         reader.pack_of(&message).ok()?.map(|pack| (message, pack))
     }
 
+    /// Whether a pack with fewer bytes than messages is at a physical offset.
+    pub(crate) fn is_short_pack(&self, offset: u64) -> bool {
+        self.record_at(offset).is_some_and(|it| it.record().packed_count() > Some(it.bytes().len()))
+    }
+
     /// Where a search continues after the intact message at a physical offset.
     pub(crate) fn end_of_message(&self, offset: u64, packs: Packs) -> Option<u64> {
         let reader = &self.part_with(offset)?.reader;

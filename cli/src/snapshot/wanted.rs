@@ -60,10 +60,6 @@ impl<'a> Wanted<'a> {
         self.key.filter(|key| Store::check_key(key).is_ok())
     }
 
-    fn wants_all_records(&self) -> bool {
-        self.topic.is_none() && !self.only_messages
-    }
-
     /// Whether the times leave no message. A reverse scan would refuse them.
     pub(super) fn has_crossed_times(&self) -> bool {
         self.from_time.zip(self.until_time).is_some_and(|(from, until)| from > until)
@@ -76,8 +72,8 @@ impl<'a> Wanted<'a> {
         if self.packs != Packs::AsMessages {
             options = options.unpack(self.packs == Packs::Unpacked);
         }
-        options.all_records = self.wants_all_records();
-        options.filter = self.filter.clone().filter(|_| !self.wants_all_records());
+        options.all_records = self.topic.is_none() && !self.only_messages;
+        options.filter.clone_from(&self.filter);
         options.key = self.scanned_key();
         options.from_time = self.from_time;
         options.until_time = self.until_time;
@@ -88,12 +84,10 @@ impl<'a> Wanted<'a> {
         options
     }
 
-    /// Tests what the scan does not. For all records, this includes the filter. Otherwise the scan
-    /// would leave out the records that no queue lists.
+    /// Tests what the scan does not.
     pub(crate) fn test(&self) -> impl Fn(&RecordView<'_>) -> bool + use<'a> {
         let is_scanned = self.scanned_topic().is_some();
         let topic = self.topic.filter(|_| !is_scanned);
-        let filter = self.filter.clone().filter(|_| self.wants_all_records());
         let unique_key = self.key.filter(|_| self.scanned_key().is_none());
         let has_queue_offsets = self.from_queue_offset.or(self.until_queue_offset).is_some();
         let queue = self.queue().filter(|_| !is_scanned || has_queue_offsets);
@@ -106,9 +100,7 @@ impl<'a> Wanted<'a> {
                 }),
                 None => topic.is_none_or(|topic| record.topic_bytes() == topic.as_bytes()),
             };
-            is_there
-                && unique_key.is_none_or(|key| record.has_unique_key(key))
-                && filter.as_ref().is_none_or(|filter| filter.matches_record(record))
+            is_there && unique_key.is_none_or(|key| record.has_unique_key(key))
         }
     }
 }

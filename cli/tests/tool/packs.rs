@@ -111,3 +111,32 @@ fn what_cannot_be_unpacked_is_reported_as_damage() {
     assert_eq!((printed.status.code(), &*printed.stdout), (Some(1), &b"next\n"[..]));
     assert!(stderr(&printed).contains("cannot be decompressed"), "{}", stderr(&printed));
 }
+
+#[test]
+fn each_line_of_a_pack_has_its_id_and_its_run_of_a_command() {
+    let (_directory, store) = new_store();
+    let ids = append(&store, &["-t", "T", "--pack", "zstd", "--ids"], "a\nb\nc\n");
+    let found = run(&["query", &store, "--id", ids.lines().nth(2).unwrap()]);
+    assert_eq!(stdout_of(&found), "c\n");
+    let worked = run(&["work", &store, "-g", "G", "-t", "T", "--idle", "0", "--", "sed", "s/$/,/"]);
+    assert_eq!(stdout_of(&worked), "a,b,c,");
+}
+
+#[test]
+fn a_pack_that_was_delayed_is_copied_and_found_by_its_own_tag() {
+    let (_directory, store) = new_store();
+    let writer = cairnlog::Store::open(&store, &small_files()).unwrap();
+    let items = &cairnlog::encode_batch(&[cairnlog::Message::new("T", b"x").tag("inner"); 2]);
+    let delivered = [("DELAY", "1"), ("REAL_TOPIC", "T"), ("REAL_QID", "0"), ("CAIRN_PACK", "1")];
+    let line = serde_json::json!({
+        "topic": "T",
+        "body": str::from_utf8(items.as_ref().unwrap()).unwrap(),
+        "tags": "own",
+        "properties": std::collections::BTreeMap::from(delivered),
+        "store_timestamp": 1,
+    });
+    writer.close().unwrap();
+    append(&store, &["--format", "jsonl"], &format!("{line}\n"));
+    assert_eq!(cat(&store, &[]), "x\nx\n");
+    assert_eq!(cat(&store, &["--tag", "own", "--json", "--unpack"]).lines().count(), 2);
+}

@@ -12,6 +12,7 @@ use cairnlog_log::internals::{find_at, later_packed_at};
 use super::record::{Identity, JobProperties, Rule};
 use super::table::{Table, kind};
 use crate::collections::OrderedSet;
+use crate::files::codec::pack::MAX_PACKED_MESSAGES;
 use crate::files::codec::{RecordView, fnv_1a};
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::sorted_set::Entry;
@@ -112,6 +113,14 @@ impl Table {
             records.extend(find_at(&self.log, offset).filter(|found| is_job(&found.record())));
         }
         Ok(records)
+    }
+
+    /// The id of the last job with a later record that is near enough before a physical offset to
+    /// be a pack with a message there.
+    pub(crate) fn moved_before(&self, offset: u64) -> Result<Option<u64>> {
+        let first = Entry(kind::LATER, [offset.saturating_sub(MAX_PACKED_MESSAGES), 0, 0]);
+        let mut near = self.set.content().range(first..=Entry(kind::LATER, [offset, 0, 0]));
+        near.try_fold(None, |_, entry| Ok(Some(entry?.1[0])))
     }
 
     /// The record of a delivery, or the newest one of its job if retention has moved it.

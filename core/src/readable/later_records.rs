@@ -18,7 +18,7 @@ use crate::types::offset::decode_offset_message_id;
 
 impl ReadableStore {
     /// The newest record of the job with an id, if the first one is deleted, or if the id is that
-    /// of a row of an outbox.
+    /// of a row of an outbox. Of a pack, this returns the message that has the id.
     pub(super) fn later_record(&self, id: &str) -> Result<Option<MessageView>> {
         let first = decode_offset_message_id(id).filter(|(_, at)| *at < self.min_offset());
         if first.is_none() && RowId::parse(id.as_bytes()).is_none() {
@@ -27,8 +27,16 @@ impl ReadableStore {
         let newest = |jobs: &Jobs| {
             jobs.with(|table| {
                 let Some((host, first)) = table.decode_id(id)? else { return Ok(None) };
-                let found = table.records_of(first.get())?.pop();
-                Ok(found.filter(|later| Identity::of(&later.record()).host == host))
+                let mut job = first.get();
+                let mut found = table.records_of(job)?.pop();
+                if found.is_none()
+                    && let Some(pack) = table.moved_before(job)?
+                {
+                    job = pack;
+                    found = table.records_of(job)?.pop();
+                }
+                let found = found.filter(|later| Identity::of(&later.record()).host == host);
+                Ok(found.map(|later| (later.physical_offset().get(), first.get() - job)))
             })
         };
         let found = match (&self.written_by, &self.reader_options) {
@@ -52,8 +60,10 @@ impl ReadableStore {
             }
             _ => None,
         };
+        let Some((offset, number)) = found else { return Ok(None) };
         // This checks the CRC.
-        found.map_or(Ok(None), |it| self.reading_now()?.message_at(it.physical_offset().get()))
+        let record = self.reading_now()?.message_at(offset)?;
+        record.map_or(Ok(None), |record| record.message_number(number))
     }
 
     /// Like `search` in a topic, but also finds the jobs that are left only in its groups. Of each

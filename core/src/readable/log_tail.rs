@@ -59,8 +59,10 @@ impl ReadableStore {
             let unread = Unread { topic: name.as_deref(), queue_id: None, filter: &wanted };
             pass(loss_in(reading.as_ref(), unread, &removed)?, &removed, is_strict)
         };
-        // The oldest message of a topic is after its deletion.
-        let start = deleted_before.filter(|end| from.get() == 0 && *end <= log.published());
+        // The oldest message of a topic is after its deletion, and after what a reader now finds
+        // removed.
+        let kept = readable.min_offset().get()..=log.published();
+        let start = deleted_before.filter(|end| from.get() == 0 && kept.contains(end));
         let tail = open_tail(
             log,
             start.map_or(from, PhysicalOffset::new),

@@ -549,8 +549,8 @@ impl ReadableStore {
         self.search_jobs(topic, key, KeyKind::OfRecord, 0, i64::MAX, max_records)
     }
 
-    /// The newest stored records with a key in a topic, in the order of the log. A reader can also search
-    /// all topics. Call `reading_now` first.
+    /// The newest stored records with a key in a topic, in the order of the log. A reader can also
+    /// search all topics. Call `reading_now` first.
     fn search(
         &self,
         topic: Option<&str>,
@@ -599,7 +599,7 @@ impl ReadableStore {
         if let Some(later) = self.later_record(id)? {
             let job = Identity::of(&later.record());
             let is_of_topic = job.topic == topic && !self.is_deleted(&job);
-            return is_of_topic.then(|| later.first_message()).transpose();
+            return Ok(is_of_topic.then_some(later));
         }
         KeyKind::find_id(id, |kind| self.search_jobs(topic, id, kind, 0, i64::MAX, 1))
     }

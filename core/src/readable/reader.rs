@@ -170,7 +170,7 @@ impl StoreReader {
             return Ok(Some(message));
         }
         if let Some(later) = self.later_record(id)? {
-            return later.first_message().map(Some);
+            return Ok(Some(later));
         }
         KeyKind::find_id(id, |kind| self.search(None, id, kind, 0, i64::MAX, 1))
     }

@@ -136,7 +136,8 @@ impl StandInSearch<'_> {
         Ok(jobs.into_values().collect())
     }
 
-    /// Scans stored records, without stand-ins. It reads backwards, because retention cannot overtake that.
+    /// Scans stored records, without stand-ins. It reads backwards, because retention cannot
+    /// overtake that.
     fn for_each(
         &mut self,
         wanted: ScanOptions<'_>,

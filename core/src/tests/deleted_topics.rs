@@ -66,3 +66,15 @@ fn the_loss_of_all_state_files_brings_no_deleted_topic_back() {
     let small = Log::open_reader(scene.path(), &scene.options).unwrap();
     assert_eq!(small.scan_with(&ScanOptions::new()).unwrap().count(), 1);
 }
+
+#[test]
+fn an_older_copy_of_the_topics_brings_no_deleted_topic_back() {
+    let scene = Scene::new(FlushMode::Async);
+    let store = scene.open().unwrap();
+    delete_and_append(&store);
+    store.close().unwrap();
+    let path = scene.path().join("config/topics.json");
+    std::fs::write(&path, "damaged").unwrap();
+    std::fs::write(path.with_added_extension("bak"), r#"{"topicConfigTable":{}}"#).unwrap();
+    assert_has_only_new(&Store::open_reader(scene.path(), &scene.options).unwrap());
+}

@@ -430,6 +430,27 @@ fn assert_found(store: &ReadableStore, jobs: &[(&str, &str, String)], are_there:
 }
 
 #[test]
+fn each_message_of_a_moved_pack_is_found_by_its_id() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let _consumer = join(&store, "g", "t");
+    let items = crate::encode_batch(&[b"a", b"b", b"c"].map(|body| Message::new("t", body)));
+    let batch = crate::EncodedBatch { shared: Message::new("t", b""), items: &items.unwrap() };
+    let mut placed = store.append_packed(&batch, crate::Compression::Zstd).unwrap();
+    move_all(&store);
+    settle(&store);
+    assert!(store.min_offset() > placed.physical_offset);
+    let reader = Store::open_reader(scene.path(), &scene.options).unwrap();
+    for expected in [Some("a"), Some("b"), Some("c"), None] {
+        for readable in [&*store, &*reader] {
+            let found = readable.find_by_message_id("t", &placed.offset_message_id()).unwrap();
+            assert_eq!(found.as_ref().map(|it| it.text().unwrap()).as_deref(), expected);
+        }
+        placed.physical_offset = crate::PhysicalOffset::new(placed.physical_offset.get() + 1);
+    }
+}
+
+#[test]
 fn an_unfinished_job_is_found_by_its_id_and_its_key() {
     let scene = scene();
     let store = scene.open().unwrap();

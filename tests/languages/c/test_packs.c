@@ -12,7 +12,7 @@ static const char TEXT[] = "20 pears, 20 pears, 20 pears, 20 pears, 20 pears, 20
 // Checks the stored record, and the messages in it, which all have TEXT.
 static void expect(cairn_store *store, cairn_append_result placed, int32_t sys_flag, size_t count) {
     cairn_batch *stored = nullptr, *messages = nullptr;
-    CHECK_OK(cairn_store_read_log(store, placed.physical_offset, 1, 1, &stored, &error));
+    CHECK_OK(cairn_store_read_log(store, placed.physical_offset, 1, 1, 0, &stored, &error));
     const cairn_message_view view = view_at(stored, 0);
     CHECK((view.record_data[38] << 8 | view.record_data[39]) == sys_flag);
     CHECK_OK(cairn_message_view_unpack(&view, &messages, &error));

@@ -3,7 +3,7 @@
 
 use cairnlog::{
     AppendResult, EncodedBatch, Message, PROPERTY_DELAY, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM,
-    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, Result, Store, encode_batch_item,
+    PROPERTY_PACK, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, Result, Store, encode_batch_item,
 };
 
 use crate::rocketmq::SCHEDULE_TOPIC;
@@ -53,8 +53,8 @@ pub(super) fn append(store: &Store, kind: Kind, message: &Message<'_>) -> Result
     if kind == Kind::InnerBatch {
         return store.append_inner_batch(&EncodedBatch { shared, items: message.body });
     }
-    // A batch cannot belong to a transaction.
-    if sys_flag & TRANSACTION_TYPE != 0 {
+    // A batch cannot belong to a transaction, or have a pack.
+    if sys_flag & TRANSACTION_TYPE != 0 || properties.iter().any(|it| it.0 == PROPERTY_PACK) {
         return store.append(&shared);
     }
     // The store keeps the properties of a batch's items unchanged, so `DELAY` has no effect there.

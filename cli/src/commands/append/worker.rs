@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cairnlog::{
-    AppendResult, CompletionSink, Compression, EncodedBatch, Message, QueueOffset,
+    AppendResult, CompletionSink, Compression, EncodedBatch, Message, PhysicalOffset, QueueOffset,
     Result as StoreResult, Status, Store,
 };
 use parking_lot::Mutex;
@@ -164,7 +164,9 @@ impl Worker {
         let appended = self.shared.with_line(first.ordinal, &pack.items, append);
         let placed = appended.map_err(|why| wrong(first, why))??;
         let latency = started.elapsed();
-        for (line, body_bytes) in &pack.lines {
+        for ((line, body_bytes), offset) in pack.lines.iter().zip(placed.physical_offset.get()..) {
+            let mut placed = placed;
+            placed.physical_offset = PhysicalOffset::new(offset);
             let body_bytes = *body_bytes as u64;
             let acknowledged = Acknowledged { line: line.number, body_bytes, placed, latency };
             self.acknowledgements.add(&acknowledged)?;

@@ -91,6 +91,9 @@ fn start_offset(
     printer: &mut Printer<'_>,
 ) -> Result<Option<u64>, Failure> {
     let Some(typed) = command.from_offset.or(command.after_offset) else { return Ok(None) };
+    if packs == Packs::Unpacked && log.is_short_pack(typed) {
+        printer::check_needs_no_page(command)?;
+    }
     if command.after_offset.is_some()
         && !command.reverse
         && let Some(end) = log.end_of_message(typed, packs)
@@ -106,8 +109,8 @@ fn start_offset(
     Ok(Some(next))
 }
 
-/// Goes back over the last `count` wanted messages. It prints those with the oldest physical offset,
-/// which earlier ones can share. Returns the physical offset at which the others begin.
+/// Goes back over the last `count` wanted messages. It prints those with the oldest physical
+/// offset, which earlier ones can share. Returns the physical offset at which the others begin.
 fn begin_last(
     log: &Snapshot,
     wanted: &Wanted<'_>,

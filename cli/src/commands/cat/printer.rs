@@ -8,6 +8,16 @@ use crate::output::Output;
 use crate::record_json::MessageJson;
 use crate::snapshot::{Found, Search, Snapshot, Wanted};
 
+/// Call this for a pack whose messages share one physical offset.
+pub(super) fn check_needs_no_page(command: &Cat) -> Outcome {
+    if command.max.is_none() || command.name.is_none() && command.after_offset.is_none() {
+        return Ok(());
+    }
+    let why = "the messages of a pack of version 0.6 share one offset, so no page can end between \
+               them; leave out --max";
+    Err(Failure::failed(command.dir.display(), why))
+}
+
 pub(super) struct Printer<'a> {
     command: &'a Cat,
     output: Output,
@@ -61,6 +71,9 @@ impl<'a> Printer<'a> {
     pub(super) fn print(&mut self, message: &MessageView) -> Outcome {
         if !self.wants_more() {
             return Ok(());
+        }
+        if message.end_offset() == message.physical_offset() {
+            check_needs_no_page(self.command)?;
         }
         self.printed += 1;
         let record = message.record();

@@ -259,6 +259,9 @@ impl Check<'_> {
                     .differs("a time after 1970", record.store_timestamp_ms()),
             )?;
         }
+        if record.is_pack() && record.packed_count().is_none() {
+            findings.add(self.at_record(record, "record", "the pack cannot be taken apart"))?;
+        }
         if is_in_queue(record) {
             self.queue_offset(record, findings)?;
             self.queues.record(record, self.damage > 0, findings)?;

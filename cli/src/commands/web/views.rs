@@ -128,12 +128,14 @@ pub(super) fn topics(site: &Site, asked: &Asked) -> Answer {
 }
 
 pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
-    let sql = asked.text("sql").map_or(Ok(Filter::all()), Filter::sql)?;
-    let test = |message: &MessageView| sql.matches(message);
+    let mut sql = asked.text("sql").map(Filter::sql).transpose()?;
+    // A scan has one filter.
+    let filter = asked.text("tag").map(Filter::tags).transpose()?.or_else(|| sql.take());
+    let test = |message: &MessageView| sql.as_ref().is_none_or(|sql| sql.matches(message));
     let mut wanted = Wanted {
         topic: asked.text("topic"),
         key: asked.text("key"),
-        filter: asked.text("tag").map(Filter::tags).transpose()?,
+        filter,
         from_time: asked.parsed("from", parse_time)?,
         until_time: asked.parsed("to", parse_end_time)?,
         until_offset: asked.number("before")?,
@@ -170,7 +172,7 @@ fn with_id(
     let times = wanted.from_time.unwrap_or(i64::MIN)..=wanted.until_time.unwrap_or(i64::MAX);
     messages.retain(|message| {
         times.contains(&message.store_timestamp_ms())
-            && wanted.filter.as_ref().is_none_or(|tags| tags.matches(message))
+            && wanted.filter.as_ref().is_none_or(|filter| filter.matches(message))
             && test(message)
     });
     damage.extend(log.damage_at_end().iter().map(ToString::to_string));

@@ -206,10 +206,18 @@ impl Worker {
             thread::sleep(LOOK);
             return ConsumeStatus::GiveBack;
         }
-        let record = job.message().record();
         let mut errors = ErrorOutput::new(&self.output);
         let mut result = None;
-        let ended = record.content().map(|body| self.execute(job, &body, &mut errors, &mut result));
+        let ended = job.message().unpack().map(|messages| {
+            let mut ended = Ok((ExitStatus::default(), None));
+            for message in messages {
+                ended = self.execute(job, message.body(), &mut errors, &mut result);
+                if !matches!(ended, Ok((status, None)) if status.success()) {
+                    break;
+                }
+            }
+            ended
+        });
         *self.last_job.lock() = Instant::now();
         let why = match ended {
             Err(error) => error.to_string(),

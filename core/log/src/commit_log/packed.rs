@@ -45,17 +45,16 @@ impl MessageView {
         views_from(&pack, pack.count().saturating_sub(max_messages)).map(Some)
     }
 
-    /// The message that has the physical offset of this stored record.
+    /// One of the messages of this stored record, counted from 0. `None` if it has fewer.
     #[doc(hidden)]
-    pub fn first_message(self) -> Result<Self> {
-        Ok(packed_at(&self.record(), self.physical_offset())?.unwrap_or(self))
+    pub fn message_number(self, number: u64) -> Result<Option<Self>> {
+        let Some(mut pack) = with_own_offsets(&self.record())? else {
+            return Ok((number == 0).then_some(self));
+        };
+        let offset = pack.range().start + number;
+        pack.select_offsets(&(offset..offset + 1));
+        Ok(views_from(&pack, 0)?.pop())
     }
-}
-
-fn packed_at(record: &RecordView<'_>, offset: PhysicalOffset) -> Result<Option<MessageView>> {
-    let Some(mut pack) = with_own_offsets(record)? else { return Ok(None) };
-    pack.select_offsets(&(offset.get()..offset.get() + 1));
-    Ok(views_from(&pack, 0)?.pop())
 }
 
 /// Takes a pack apart, unless reads return it whole.
@@ -89,7 +88,10 @@ pub(crate) fn read_message_at(
         Err(error) if error.status() == Status::NotARecord => {
             later_packed_at(log, offset)?.ok_or(error)
         }
-        stored => stored?.first_message(),
+        Ok(stored) if stored.record().is_pack() => {
+            Ok(stored.clone().message_number(0)?.unwrap_or(stored))
+        }
+        other => other,
     }
 }
 
@@ -99,5 +101,6 @@ pub fn later_packed_at(
     offset: PhysicalOffset,
 ) -> Result<Option<MessageView>> {
     let Some(pack) = pack_around(log, offset.get()) else { return Ok(None) };
-    packed_at(&read_at(log, pack.physical_offset())?.record(), offset)
+    let start = pack.physical_offset();
+    read_at(log, start)?.message_number(offset.get() - start.get())
 }

@@ -10,7 +10,7 @@ use super::build_record::properties_of;
 use super::content_size::{check_content_size, checked_content};
 use crate::files::codec::content::{compressed, padded};
 use crate::files::codec::pack::{check_pack, has_inherited_mark, has_pack_mark};
-use crate::files::codec::properties::{PROPERTY_PACK, PROPERTY_PACK_KEYS, PROPERTY_TAGS};
+use crate::files::codec::properties::{PROPERTY_PACK, PROPERTY_PACK_HAS, PROPERTY_TAGS};
 use crate::files::codec::record::sys_flag::COMPRESSION_METHOD;
 use crate::runtime::error::Result;
 use crate::types::message::{Compression, Message};
@@ -50,11 +50,11 @@ impl<'m> StoredBody<'m> {
             properties.to_mut().retain(|(name, _)| *name != PROPERTY_PACK);
         } else if has_pack_mark(&message) {
             let summary = check_pack(&content, properties_of(&message, &[]).length())?;
-            properties.to_mut().retain(|(name, _)| *name != PROPERTY_PACK_KEYS);
-            properties.to_mut().push((PROPERTY_PACK_KEYS, summary.keys_mark));
-            if message.tag.is_none() && properties.iter().all(|(name, _)| *name != PROPERTY_TAGS) {
-                shared_tag = summary.tag.map(str::to_owned);
-            }
+            let as_property = properties.iter().rfind(|(name, _)| *name == PROPERTY_TAGS);
+            let own_tag = message.tag.or(as_property.map(|(_, tag)| *tag));
+            shared_tag = summary.tag.filter(|_| own_tag.is_none()).map(str::to_owned);
+            properties.to_mut().retain(|(name, _)| *name != PROPERTY_PACK_HAS);
+            properties.to_mut().push((PROPERTY_PACK_HAS, summary.mark(own_tag.or(summary.tag))));
             packed_messages = summary.count;
         }
         if compresses && !body.is_empty() {

@@ -46,7 +46,9 @@ impl Default for Selection {
 
 impl Selection {
     pub(crate) fn is_everything(&self) -> bool {
-        !self.is_for_consumers() && self.store_times == (i64::MIN..=i64::MAX)
+        !self.is_for_consumers()
+            && self.filter.is_none()
+            && self.store_times == (i64::MIN..=i64::MAX)
     }
 
     /// Finds its messages in the block index of a log. `None` if that knows nothing about them.
@@ -64,7 +66,7 @@ impl Selection {
     }
 
     /// Makes a locator that knows only the tags of stored records also leave in each pack of the
-    /// topic, as far as the block index shows them.
+    /// topic that has other tags, as far as the block index shows them.
     #[must_use]
     pub fn with_packs(
         &self,
@@ -94,7 +96,7 @@ impl Selection {
     fn is_for_consumers(&self) -> bool {
         self.topic.is_some()
             || self.queue_id.is_some()
-            || self.filter.is_some()
+            || self.filter.is_some() && !self.all_records
             || self.key.is_some()
     }
 
@@ -132,7 +134,12 @@ impl Selection {
 impl SelectPacked for Selection {
     fn is_worth_unpacking(&self, stored: &RecordView<'_>) -> bool {
         let may_have_key = |key| stored.may_have_packed_keys() || self.is_key_of(stored, key);
-        self.may_have(stored) && self.key.as_deref().is_none_or(may_have_key)
+        let may_match = |filter: &Filter| {
+            stored.tagging().may_have_other_tags() || filter.matches_record(stored)
+        };
+        self.may_have(stored)
+            && self.key.as_deref().is_none_or(may_have_key)
+            && self.filter.as_ref().filter(|_| self.needs_tag()).is_none_or(may_match)
     }
 
     fn select_in(&self, stored: &RecordView<'_>, pack: &mut Pack) {

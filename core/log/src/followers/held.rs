@@ -1,15 +1,16 @@
 //! A name that a scan holds: the lock of its file, and the commits.
 
 use std::io::ErrorKind;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use super::position::{FILE_BYTES, Position, Saved};
 use super::{check_name, directory_of};
 use crate::commit_log::{
-    MessageView, SavePosition, Scan, border_before, check_is_border, find_at, later_packed_at,
-    pack_around,
+    MessageView, SavePosition, Scan, border_before, check_is_border, find_at, pack_around,
 };
+use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::filter::Selection;
@@ -32,6 +33,8 @@ pub(crate) struct HeldName {
     /// Whether the scan skips damage.
     skips_damage: bool,
     origin: Origin,
+    /// Those of the messages in the last pack in which a position was.
+    packed_offsets: Mutex<Range<u64>>,
     /// `None` once the name is released.
     file: Mutex<Option<LockedName>>,
 }
@@ -96,6 +99,7 @@ impl HeldName {
             until_ms,
             skips_damage,
             origin: Origin::here(),
+            packed_offsets: Mutex::default(),
             file,
         })
     }
@@ -142,12 +146,24 @@ impl HeldName {
     }
 
     fn position_at(&self, offset: u64) -> Result<Position> {
-        let at = PhysicalOffset::new(offset);
-        if later_packed_at(&self.log, at)?.is_some() {
-            return Ok(Position::after(offset, pack_around(&self.log, offset).as_ref()));
+        if let Some(pack) = pack_around(&self.log, offset)
+            && self.has_message_at(&pack.record(), offset)
+        {
+            return Ok(Position::after(offset, Some(&pack)));
         }
-        check_is_border(&self.log, at)?;
+        check_is_border(&self.log, PhysicalOffset::new(offset))?;
         Ok(Position::after(offset, self.last_record_before(offset)?.as_ref()))
+    }
+
+    /// A follower can commit after each message of a pack, so these are counted only once.
+    fn has_message_at(&self, pack: &RecordView<'_>, offset: u64) -> bool {
+        let start = pack.physical_offset().get();
+        let mut counted = self.packed_offsets.lock();
+        if counted.is_empty() || counted.start != start {
+            let count = pack.packed_count().filter(|count| *count <= pack.bytes().len());
+            *counted = start..start + count.unwrap_or(0) as u64;
+        }
+        counted.contains(&offset)
     }
 
     /// The record that ends at a border, or before the padding that ends there.

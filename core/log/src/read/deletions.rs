@@ -72,24 +72,24 @@ impl SavedDeletions {
         self.follower.as_deref().map(of).unwrap_or_default()
     }
 
-    /// Looks at the file if that is due, or if the writer was active and `is_exact` is set.
+    /// Looks at the file if that is due, after a signal, and if the log has grown and `is_exact`
+    /// is set.
     fn deleted(&self, is_exact: bool) -> Arc<DeletedTopics> {
         let mut known = self.known.lock();
         let is_due = self.follower.is_some() && known.last.is_old(0);
-        if is_due || is_exact {
-            let activity = Some(self.activity());
-            if is_due || known.activity != activity {
-                known.activity = activity;
-                known.is_settled &= !is_due;
-                known.last = LastLook::now(0);
-                self.look(&mut known);
-            }
+        let activity = self.activity();
+        let has_changed = |(end, signals)| signals != activity.1 || is_exact && end != activity.0;
+        if is_due || known.activity.map_or(is_exact, has_changed) {
+            known.activity = Some(activity);
+            known.is_settled &= !is_due;
+            known.last = LastLook::now(0);
+            self.look(&mut known);
         }
         known.deleted.clone().unwrap_or_default()
     }
 
-    /// A damaged file must not keep a program from its log. So this then reads the older copy, and
-    /// otherwise keeps what it knows, or asks the log.
+    /// A damaged file must not keep a program from its log. So this then keeps what it knows, or
+    /// asks the log.
     fn look(&self, known: &mut Known) {
         let disk = self.log.disk();
         let path = self.store_path.join(CONFIG_DIRECTORY).join(TOPICS_FILE);
@@ -105,16 +105,17 @@ impl SavedDeletions {
         }
         let deleted = version.and_then(|_| DeletedTopics::read(disk, &path));
         known.version = version.filter(|_| deleted.is_some());
-        let of_older_copy = || DeletedTopics::read(disk, &path.with_added_extension("bak"));
-        let of_log = || known.deleted.is_none().then(|| self.search_log());
-        if let Some(deleted) = deleted.or_else(of_older_copy).or_else(of_log) {
+        let of_log = || known.deleted.is_none().then(|| self.search_log(&path));
+        if let Some(deleted) = deleted.or_else(of_log) {
             known.deleted = Some(Arc::new(deleted));
         }
     }
 
-    /// Reads the control records. A store that has any also has their queue.
-    fn search_log(&self) -> DeletedTopics {
-        let mut deleted = DeletedTopics::default();
+    /// Adds what the control records say to the older copy of the file. A store that has any such
+    /// record also has their queue.
+    fn search_log(&self, path: &Path) -> DeletedTopics {
+        let older = DeletedTopics::read(self.log.disk(), &path.with_added_extension("bak"));
+        let mut deleted = older.unwrap_or_default();
         let queue = self.store_path.join(QueueKind::Simple.directory()).join(TIMER_TOPIC);
         if !self.log.disk().has_directory(&queue) {
             return deleted;

@@ -748,7 +748,7 @@ impl Reading {
             return Ok(None);
         };
         let message = match self.message_at(offset.get())? {
-            Some(stored) => Some(stored.first_message()?),
+            Some(stored) => stored.message_number(0)?,
             None => later_packed_at(&self.log, offset)?,
         };
         Ok(message.filter(|message| {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{open_reader, scene, write_checkpoint};
+use super::{counted, open_reader, scene, write_checkpoint};
 use crate::tests::scene::{OpenShared, Random, Scene, wait_for_queues};
 use crate::{
     AppendResult, Compression, ConsumerOptions, EncodedBatch, Filter, Message, MessageView,
@@ -279,4 +279,37 @@ fn a_tail_fails_if_retention_takes_the_rest_of_a_pack() {
         assert_eq!(error.status(), Status::OffsetOutOfRange);
         assert!(store.follow("orders", placed.end_offset(), filter).unwrap().next().is_none());
     }
+}
+
+#[test]
+fn a_scan_by_tag_passes_packs_that_have_only_other_ones() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let items = encode_batch(&[Message::new("orders", &[b'x'; 100]).tag("a"); 10]).unwrap();
+    let batch = EncodedBatch { shared: Message::new("orders", b""), items: &items };
+    for _ in 0..1000 {
+        store.append_packed(&batch, Compression::None).unwrap();
+    }
+    append_three(&store, Message::new("orders", b""));
+    write_checkpoint(&store);
+    store.close().unwrap();
+    let options = ScanOptions::new().filter(Filter::tags("b").unwrap());
+    let reader = open_reader(&scene);
+    let (found, read) = counted(|| scanned(&reader, &options));
+    assert_eq!(texts(&found), "2");
+    assert!(read < 200, "{read} of 1001 records");
+}
+
+#[test]
+fn a_tail_inside_a_pack_fails_if_its_topic_is_deleted() {
+    let scene = scene();
+    let leader = scene.open_shared();
+    let items = encode_batch(&[Message::new("orders", b"x"); 1000]).unwrap();
+    let batch = EncodedBatch { shared: Message::new("orders", b""), items: &items };
+    leader.append_packed(&batch, Compression::Lz4).unwrap();
+    let mut tail = leader.follow("orders", PhysicalOffset::new(0), Filter::all()).unwrap();
+    tail.next().unwrap().unwrap();
+    leader.delete_topic("orders").unwrap();
+    let error = tail.take(100).find_map(Result::err).unwrap();
+    assert_eq!(error.status(), Status::OffsetOutOfRange);
 }

@@ -99,7 +99,10 @@ impl Scan {
         let Some(deletions) = &self.deletions else { return Ok(()) };
         let deleted = deletions.recent();
         if let Some(MayPassDeleted(may_pass)) = &mut self.may_pass_deleted {
-            may_pass(&deleted, self.unpacking.offset(self.cursor.position, false))?;
+            may_pass(
+                &deleted,
+                self.unpacking.offset(self.cursor.position, self.reverse.is_some()),
+            )?;
         }
         self.hidden = Hidden::new(self.hidden.has_internal, Some(deleted));
         Ok(())

@@ -48,7 +48,7 @@ pub(crate) fn open_reverse(
 }
 
 impl Scan {
-    /// Moves before the previous record, and [pins](Reverse::pin) it. `None` at the end of the scan.
+    /// Moves before the previous record, and pins it. `None` at the end of the scan.
     #[inline]
     pub(super) fn step_back(&mut self) -> Result<Option<RecordLayout>> {
         let (at, layout) = loop {

@@ -83,7 +83,8 @@ impl Unpacking {
     /// Keeps a stored record if the scan's next steps must unpack it.
     #[inline(always)]
     pub(super) fn takes(&mut self, pin: &Pin, layout: RecordLayout, hidden: &Hidden) -> bool {
-        view(pin, layout).may_be_packed() && self.takes_if_packed(pin, layout, hidden)
+        (view(pin, layout).may_be_packed() || self.mode == Unpack::All)
+            && self.takes_if_packed(pin, layout, hidden)
     }
 
     #[inline(never)]
@@ -92,7 +93,7 @@ impl Unpacking {
         let is_packed = match self.mode {
             Unpack::Nothing => false,
             Unpack::Packs => stored.is_readable_pack(),
-            Unpack::All => stored.is_compressed() || stored.is_pack(),
+            Unpack::All => stored.is_compressed() || stored.tagging().has_items(),
         };
         // Only its content shows whether the offset at which the scan begins names a message.
         let is_start = self.start_within(&stored).is_some();
@@ -227,6 +228,9 @@ impl Scan {
     /// Moves past the next message of the pack that the scan [is in](Unpacking::is_in_pack).
     #[inline(never)]
     pub(super) fn step_in_pack(&mut self) -> Result<Step<'_>> {
+        if self.unpacking.last.as_ref().is_none_or(|last| last.built.is_empty()) {
+            self.hide_deleted()?;
+        }
         let whole = if self.unpacking.passed.is_some() { self.take_apart()? } else { None };
         let is_reverse = self.is_reverse();
         let Unpacking { rest, last, .. } = &mut self.unpacking;
@@ -268,7 +272,7 @@ impl Scan {
         let loaded = pack.load(&stored);
         // A page that was lost meanwhile is the true cause of a failure.
         pin.check(layout.size as usize)?;
-        if loaded.as_ref().is_err_and(Error::is_damage) && !stored.is_pack() {
+        if loaded.as_ref().is_err_and(Error::is_damage) && !stored.tagging().has_items() {
             // So a single message fails only its own `body`.
             return Ok(unpacking.passed.take());
         }

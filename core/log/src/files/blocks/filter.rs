@@ -74,13 +74,13 @@ impl Bits {
 pub(crate) struct Keys {
     topic: Key,
     tag: Option<Key>,
-    has_items: bool,
+    has_other_tags: bool,
 }
 
 impl Keys {
     #[inline(always)]
     pub(crate) fn new(topic: Key, tagging: Tagging<'_>) -> Self {
-        Self { topic, tag: tagging.tag.map(Key::of), has_items: tagging.has_items() }
+        Self { topic, tag: tagging.tag.map(Key::of), has_other_tags: tagging.may_have_other_tags() }
     }
 }
 
@@ -114,18 +114,18 @@ impl BloomFilter {
     }
 
     #[inline(always)]
-    pub(super) fn has(&self, Keys { topic, tag, has_items }: Keys) -> bool {
+    pub(super) fn has(&self, Keys { topic, tag, has_other_tags }: Keys) -> bool {
         self.has_topic(topic)
             && tag.is_none_or(|tag| self.has_tag(Some(topic), tag))
-            && (!has_items || self.has_tag(Some(topic), Key::ANY_TAG))
+            && (!has_other_tags || self.has_tag(Some(topic), Key::ANY_TAG))
     }
 
-    pub(super) fn add(&mut self, Keys { topic, tag, has_items }: Keys) {
+    pub(super) fn add(&mut self, Keys { topic, tag, has_other_tags }: Keys) {
         self.set_bits(Bits::of_topic(topic));
         if let Some(tag) = tag {
             self.add_tag(topic, tag);
         }
-        if has_items {
+        if has_other_tags {
             self.add_tag(topic, Key::ANY_TAG);
         }
     }

@@ -6,7 +6,7 @@
 use super::pack::{has_inherited_mark, has_pack_mark};
 use super::properties::table::properties_that_are;
 use super::properties::{
-    PROPERTY_DUE, PROPERTY_JOB, PROPERTY_PACK, PROPERTY_PACK_KEYS, PROPERTY_RULE, PROPERTY_UNIQUE,
+    PROPERTY_DUE, PROPERTY_JOB, PROPERTY_PACK, PROPERTY_PACK_HAS, PROPERTY_RULE, PROPERTY_UNIQUE,
 };
 use super::reserved::{check_unreserved, replacement};
 use crate::runtime::error::Result;
@@ -44,7 +44,7 @@ pub fn own_properties<'m>(message: &Message<'m>) -> Result<Vec<(&'m str, &'m str
         PROPERTY_UNIQUE => message.topic == TIMER_TOPIC,
         PROPERTY_RULE => [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&message.topic),
         PROPERTY_PACK => !has_inherited_mark(message),
-        PROPERTY_PACK_KEYS => has_pack_mark(message) && !has_inherited_mark(message),
+        PROPERTY_PACK_HAS => has_pack_mark(message) && !has_inherited_mark(message),
         _ if is_record => true,
         _ if properties_that_are!(NotInherited).contains(&name) => false,
         _ if properties_that_are!(NotInheritedFromJob).contains(&name) => !is_of_job,

@@ -1,9 +1,9 @@
 //! What a thread keeps from one call to the next: encoders, decoders and buffers. To get fresh
 //! memory from the kernel for each pack takes half as long as to compress it.
 //!
-//! * **A call takes a value out of its [`Slot`], and puts it back when it has succeeded.** So a
+//! * **A call takes a value out of its `Slot`, and puts it back when it has succeeded.** So a
 //!   nested call makes its own, and nothing is kept in the state that a failure has left.
-//! * **All threads together keep at most [`MAX_KEPT_BYTES`].** Beyond that, a call makes its own.
+//! * **All threads together keep at most `MAX_KEPT_BYTES`.** Beyond that, a call makes its own.
 //! * **A thread frees its values when it ends,** and the C library does not unload the code for
 //!   that before. A call from a later destructor makes its own values, too. But if a thread first
 //!   uses a slot in the destructor of a `pthread_key_t`, glibc never frees it, and it still counts.

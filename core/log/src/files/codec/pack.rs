@@ -1,6 +1,6 @@
 //! A *pack* is an ordinary message whose content is the [items of a batch](super::batch). A
-//! property marks it, and another one tells whether its messages have keys. Reads
-//! [unpack](super::unpack) it.
+//! property marks it, and another one tells whether its messages have keys and tags. `unpack.rs`
+//! takes it apart.
 
 use std::borrow::Cow;
 
@@ -8,8 +8,8 @@ use super::batch::{BatchItem, BatchItems, common_key};
 use super::compression::MAX_CONTENT_BYTES;
 use super::content::content;
 use super::properties::{
-    MAX_PROPERTIES_BYTES, PACK_MARK, PROPERTY_KEYS, PROPERTY_PACK, PROPERTY_PACK_KEYS,
-    PROPERTY_TAGS, PROPERTY_UNIQUE_KEY, PropertyIter, split_keys,
+    MAX_PROPERTIES_BYTES, PACK_MARK, PROPERTY_KEYS, PROPERTY_PACK, PROPERTY_TAGS,
+    PROPERTY_UNIQUE_KEY, PropertyIter, split_keys,
 };
 use super::record::sys_flag;
 use super::{RecordView, java_hash};
@@ -24,9 +24,8 @@ pub(super) const MAX_UNPACKED_BYTES: usize = MAX_CONTENT_BYTES + MAX_CONTENT_BYT
 /// What a new pack must leave of that limit for each message: its head and topic, and the
 /// properties that the store adds to a job.
 const SPARE_BYTES: usize = 1024;
-/// The values of [`PROPERTY_PACK_KEYS`].
-const WITHOUT_KEYS: &str = "0";
-const WITH_KEYS: &str = "1";
+/// No pack that an append takes has more messages.
+pub const MAX_PACKED_MESSAGES: u64 = (MAX_UNPACKED_BYTES / SPARE_BYTES) as u64;
 
 impl EncodedBatch<'_> {
     /// Calls `append` with the message that is the pack of this batch.
@@ -89,10 +88,23 @@ pub(crate) fn check_unmarked(shared: &Message<'_>, item: &BatchItem<'_>) -> Resu
 #[derive(Debug)]
 pub(crate) struct Summary<'a> {
     pub(crate) count: usize,
-    /// The value of [`PROPERTY_PACK_KEYS`].
-    pub(crate) keys_mark: &'static str,
+    has_keys: bool,
+    has_tags: bool,
     /// The tag that they all have.
     pub(crate) tag: Option<&'a str>,
+}
+
+impl Summary<'_> {
+    /// The value of [`PROPERTY_PACK_HAS`](super::properties::PROPERTY_PACK_HAS) for a pack with
+    /// this tag.
+    pub(crate) fn mark(&self, tag: Option<&str>) -> &'static str {
+        match (self.has_keys, self.has_tags && (self.tag.is_none() || self.tag != tag)) {
+            (false, false) => "-",
+            (false, true) => "t",
+            (true, false) => "k",
+            (true, true) => "kt",
+        }
+    }
 }
 
 /// Fails if a scan could not unpack a new message that has the mark. `items` is its content, and
@@ -104,6 +116,7 @@ pub(crate) fn check_pack(items: &[u8], shared_bytes: usize) -> Result<Summary<'_
     let mut count = 0;
     let mut unpacked_bytes = items.len();
     let mut has_keys = false;
+    let mut has_tags = false;
     let mut tag = None;
     for item in BatchItems::new(items) {
         let item = item.map_err(|error| {
@@ -115,22 +128,19 @@ pub(crate) fn check_pack(items: &[u8], shared_bytes: usize) -> Result<Summary<'_
             return Err(Error::new(Status::BatchIllegal, what));
         }
         unpacked_bytes = unpacked_bytes.saturating_add(shared_bytes + SPARE_BYTES);
-        has_keys =
-            has_keys || !item.properties.is_empty() && keys_in(item.properties).next().is_some();
-        if count == 1 || tag.is_some() {
-            let own = PropertyIter::new(item.properties).find(PROPERTY_TAGS);
-            tag = own.filter(|_| count == 1 || own == tag);
+        let mut own_tag = None;
+        if !item.properties.is_empty() {
+            has_keys = has_keys || keys_in(item.properties).next().is_some();
+            own_tag = PropertyIter::new(item.properties).find(PROPERTY_TAGS);
         }
+        has_tags |= own_tag.is_some();
+        tag = own_tag.filter(|_| count == 1 || own_tag == tag);
     }
     if unpacked_bytes > MAX_UNPACKED_BYTES {
         let what = "the pack has too many messages to be unpacked in memory";
         return Err(Error::new(Status::BatchIllegal, what).advise("make several packs"));
     }
-    Ok(Summary {
-        count,
-        keys_mark: if has_keys { WITH_KEYS } else { WITHOUT_KEYS },
-        tag: tag.and_then(|tag| str::from_utf8(tag).ok()),
-    })
+    Ok(Summary { count, has_keys, has_tags, tag: tag.and_then(|tag| str::from_utf8(tag).ok()) })
 }
 
 /// The unique key and the other keys in encoded properties.
@@ -211,10 +221,9 @@ impl RecordView<'_> {
         keys_in(self.own_properties_raw()).any(|one| one == key.as_bytes())
     }
 
-    /// An inner batch does not tell whether its messages have keys, nor does a pack of version 0.6.
     #[inline]
     pub(crate) fn may_have_packed_keys(&self) -> bool {
-        self.is_pack() && self.property(PROPERTY_PACK_KEYS).as_deref() != Some(WITHOUT_KEYS)
+        self.may_be_packed() && self.tagging().may_have(b'k')
     }
 
     #[inline]

@@ -116,8 +116,9 @@ pub const PROPERTY_ORIGIN_MESSAGE_ID: &str = "ORIGIN_MESSAGE_ID";
 pub const PROPERTY_PACK: &str = "CAIRN_PACK";
 /// That value.
 pub(super) const PACK_MARK: &str = "1";
-/// The property of a pack that is 1 if one of its messages has a key, and else 0.
-pub const PROPERTY_PACK_KEYS: &str = "CAIRN_PACK_KEYS";
+/// The property of a pack that tells what its messages can have: `k` for keys, `t` for other tags
+/// than that of the pack, `kt` for both, and `-` for neither.
+pub const PROPERTY_PACK_HAS: &str = "CAIRN_PACK_HAS";
 /// The property of a copy that retention has appended to the same queue, with the time at which
 /// the message was first stored, in milliseconds since 1970.
 pub const PROPERTY_STORED: &str = "CAIRN_STORED_MS";

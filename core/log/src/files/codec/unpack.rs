@@ -14,7 +14,7 @@ use super::origin::Origin;
 use super::pack::{MAX_UNPACKED_BYTES, keys_in};
 use super::properties::{
     NAME_VALUE_SEPARATOR, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_PACK,
-    PROPERTY_PACK_KEYS, PROPERTY_SEPARATOR, PROPERTY_TAGS, PropertyIter,
+    PROPERTY_PACK_HAS, PROPERTY_SEPARATOR, PROPERTY_TAGS, PropertyIter,
 };
 use super::record::{RecordLayout, at, masked_crc, sys_flag};
 use crate::runtime::error::{Error, Result};
@@ -27,7 +27,7 @@ const BITS_OF_BODY: i32 = sys_flag::COMPRESSED
     | sys_flag::INNER_BATCH;
 /// The properties that do so.
 const PROPERTIES_OF_BODY: [&str; 4] =
-    [PROPERTY_PACK, PROPERTY_PACK_KEYS, PROPERTY_INNER_NUM, PROPERTY_INNER_BASE];
+    [PROPERTY_PACK, PROPERTY_PACK_HAS, PROPERTY_INNER_NUM, PROPERTY_INNER_BASE];
 /// Records share an allocation of at most this size, unless one is larger. So a message that a
 /// program keeps does not keep its pack.
 const CHUNK_BYTES: usize = 4 << 10;

@@ -62,7 +62,7 @@ const TABLE: &[(&str, &[Handling])] = &[
     (name::PROPERTY_UNIQUE, &[OfTheTimer]),
     (name::PROPERTY_RULE, &[]),
     (name::PROPERTY_PACK, &[ComparedInSeries]),
-    (name::PROPERTY_PACK_KEYS, &[]),
+    (name::PROPERTY_PACK_HAS, &[]),
     // How one record is stored.
     (name::PROPERTY_RECORD_CRC, &[NotRetried]),
     (name::PROPERTY_INNER_NUM, &[NotRetried, NotMoved, ComparedInSeries]),
