@@ -125,17 +125,16 @@ fn each_line_of_a_pack_has_its_id_and_its_run_of_a_command() {
 #[test]
 fn a_pack_that_was_delayed_is_copied_and_found_by_its_own_tag() {
     let (_directory, store) = new_store();
-    let writer = cairnlog::Store::open(&store, &small_files()).unwrap();
-    let items = &cairnlog::encode_batch(&[cairnlog::Message::new("T", b"x").tag("inner"); 2]);
+    let mut item = Vec::new();
+    cairnlog::encode_batch_item(&mut item, 0, b"x", b"TAGS\x01inner\x02").unwrap();
     let delivered = [("DELAY", "1"), ("REAL_TOPIC", "T"), ("REAL_QID", "0"), ("CAIRN_PACK", "1")];
     let line = serde_json::json!({
         "topic": "T",
-        "body": str::from_utf8(items.as_ref().unwrap()).unwrap(),
+        "body": String::from_utf8(item.repeat(2)).unwrap(),
         "tags": "own",
         "properties": std::collections::BTreeMap::from(delivered),
         "store_timestamp": 1,
     });
-    writer.close().unwrap();
     append(&store, &["--format", "jsonl"], &format!("{line}\n"));
     assert_eq!(cat(&store, &[]), "x\nx\n");
     assert_eq!(cat(&store, &["--tag", "own", "--json", "--unpack"]).lines().count(), 2);
