@@ -407,6 +407,10 @@ class Scan:
         """Returns a wait for the next message, or None if there is more to read. Does not block."""
     def _read_ahead(self, is_brief: bool = False) -> None:
         """Reads messages ahead, unless there are some. If `is_brief`, it reads only a few."""
+    def __arrow_c_stream__(self, requested_schema: object | None = None) -> object:
+        """Lets polars, DuckDB, pyarrow and pandas read the scan as a table, from `offset` on. It
+        does not move the scan.
+        """
     def __iter__(self) -> Self: ...
     def __next__(self) -> MessageView: ...
     def __enter__(self) -> Self: ...

@@ -787,6 +787,11 @@ class AsyncScan(AsyncTail):
         """The damaged parts of the log that ``on_damage="skip"`` has left out so far."""
         return self._scan.skipped
 
+    def __arrow_c_stream__(self, requested_schema: object | None = None) -> object:
+        """Gives a table, as :class:`cairnlog.Scan` does. Reading it blocks, so do that in
+        ``asyncio.to_thread``."""
+        return self._scan.__arrow_c_stream__(requested_schema)
+
     async def next_message(self, timeout: Seconds | None = None) -> MessageView | None:
         """Returns the next message, or None if ``timeout`` seconds pass or the scan has passed its
         ``until`` or ``until_time``. Without a timeout there is no limit. A reverse scan raises

@@ -14,6 +14,7 @@ mod append_many;
 mod append_method;
 mod append_result;
 mod argument;
+mod arrow;
 mod backup;
 mod batch;
 mod batch_items;

@@ -9,11 +9,12 @@ use cairnlog::{
     BorrowedMessage, FirstMessage, OnDamage, PhysicalOffset, RecordView, SavePosition, Sink, Status,
 };
 use pyo3::prelude::*;
-use pyo3::types::{PyBytes, PyList, PyRange, PyTuple};
+use pyo3::types::{PyBytes, PyCapsule, PyList, PyRange, PyTuple};
 
+use crate::arrow;
 use crate::blocking::{self, Limit};
 use crate::errors::{OrRaise, closed};
-use crate::scan_request::KeyScan;
+use crate::scan_request::ScanRequest;
 use crate::store::ReadableStore;
 use crate::tail::{READ_AHEAD_BYTES, begin_sync_for_tails, sync_for_tails};
 use crate::time::{self, Timeout};
@@ -60,6 +61,7 @@ pub(crate) fn on_damage_of(text: &str) -> cairnlog::Result<OnDamage> {
 #[pyclass(frozen, module = "cairnlog")]
 pub(crate) struct Scan {
     position: Mutex<Option<Position>>,
+    request: Arc<ScanRequest>,
     kind: Kind,
     is_reverse: bool,
     store: Py<ReadableStore>,
@@ -73,7 +75,7 @@ pub(crate) struct Scan {
 struct Position {
     scan: cairnlog::Scan,
     /// Replaces `scan` at the first read.
-    by_key: Option<KeyScan>,
+    by_key: Option<Arc<ScanRequest>>,
     /// Messages that were read but not returned yet.
     ahead: VecDeque<cairnlog::MessageView>,
     /// Whether the last read reached the end of the log.
@@ -104,7 +106,7 @@ impl Position {
     /// Call this before each read of the scan.
     fn begin_by_key(&mut self) -> cairnlog::Result<()> {
         if let Some(by_key) = &self.by_key {
-            self.scan = by_key.replace(&self.scan)?;
+            self.scan = by_key.continue_at(self.scan.offset(), self.scan.held_name())?;
             self.by_key = None;
         }
         Ok(())
@@ -211,12 +213,16 @@ impl Contents {
 type Step = Option<cairnlog::Result<Option<cairnlog::MessageView>>>;
 
 impl Scan {
-    pub(crate) fn new(
+    pub(crate) fn begin(
         store: &Bound<'_, ReadableStore>,
-        scan: cairnlog::Scan,
-        by_key: Option<KeyScan>,
+        request: ScanRequest,
+        name: Option<&str>,
         kind: Kind,
-    ) -> Self {
+    ) -> PyResult<Self> {
+        let py = store.py();
+        let scan = blocking::run(py, || request.begin(name)).or_raise(py)?;
+        let request = Arc::new(request);
+        let by_key = request.key.as_ref().map(|_| Arc::clone(&request));
         let is_reverse = scan.is_reverse();
         let name = scan.held_name().cloned();
         let position = Position {
@@ -229,7 +235,7 @@ impl Scan {
         };
         let position = Mutex::new(Some(position));
         let store = store.clone().unbind();
-        Self { position, kind, is_reverse, store, name, skipped: Mutex::default() }
+        Ok(Self { position, request, kind, is_reverse, store, name, skipped: Mutex::default() })
     }
 
     /// Returns a message that was read ahead. This keeps the interpreter, and never waits.
@@ -505,6 +511,25 @@ impl Scan {
             position.read_ahead(MAX_EXECUTOR_MESSAGES)
         };
         self.with(py, read)?.or_raise(py)
+    }
+
+    /// Lets polars, DuckDB, pyarrow and pandas read the scan as a table, through Arrow's PyCapsule
+    /// interface. Each call gives a new stream, from `offset` to the end that the scan has without
+    /// a wait. It does not move the scan, and the store must stay open until it is read.
+    ///
+    /// The columns have the names of the fields of `MessageView`. The times are `store_timestamp`
+    /// and `born_timestamp`. `body` is binary, and in other fields, bytes that are not UTF-8 are
+    /// replaced. `requested_schema` is ignored.
+    #[pyo3(signature = (requested_schema=None))]
+    fn __arrow_c_stream__<'py>(
+        &self,
+        py: Python<'py>,
+        requested_schema: Option<&Bound<'py, PyAny>>,
+    ) -> PyResult<Bound<'py, PyCapsule>> {
+        let _ = requested_schema;
+        let offset = self.with(py, |position| position.offset())?;
+        let scan = blocking::run(py, || self.request.continue_at(offset, self.name.as_ref()));
+        arrow::stream_of(py, Arc::clone(&self.request.store), scan.or_raise(py)?)
     }
 
     fn __iter__(slf: Py<Self>) -> Py<Self> {

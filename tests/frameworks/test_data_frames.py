@@ -1,56 +1,155 @@
-"""Loads a log into pandas, polars and DuckDB, as docs/recipes.md shows it.
+"""Loads scans into pyarrow, pandas, polars and DuckDB, also as docs/recipes.md shows it.
 
 SPDX-License-Identifier: Apache-2.0
 """
 
-import subprocess
+import asyncio
+import importlib
+from datetime import UTC, datetime, timedelta
+from itertools import islice
 
 import pytest
 
-import cairnlog
-from harness.build_outputs import built
+from cairnlog import ClosedError, Message, OffsetError, Store
+from cairnlog.aio import AsyncStore
 from harness.pages import blocks
+from harness.unchecked_records import rewrite
 
 pytestmark = pytest.mark.part("data-frames")
 
 BLOCKS = {block.note: block.text for block in blocks("docs/recipes.md")}
-# They fill several log files, and several lists of `next_contents`.
-ORDERS = [{"id": number, "item": f'{number} "p\u00eaches"\nripe'} for number in range(30_000)]
-# The libraries look only at the first rows, unless the recipe says otherwise.
-LAST = {"id": 0.5, "item": "fig", "coupon": "late"}
+EPOCH = datetime.fromtimestamp(0, UTC)
 
 
 @pytest.fixture
-def loaded(tmp_path, monkeypatch):
-    """The variables of the recipe's program."""
-    with cairnlog.Store.open(tmp_path / "data", segment_size_bytes="1M") as store:
-        for order in ORDERS:
-            store.append("orders", order)
-            store.append("visits", "no JSON")
-        store.append_packed("orders", [LAST])
-    (tmp_path / "export.py").write_text(BLOCKS["add to: export.py"])
+def pyarrow():
+    """Only the part of these tests has the library."""
+    return importlib.import_module("pyarrow")
+
+
+@pytest.fixture
+def store(tmp_path):
+    with Store.open(tmp_path / "data", segment_size_bytes="1M") as store:
+        for number in range(100):
+            fields = {"tag": "paid", "keys": ["ada", f"k\u00e9y-{number}"], "flag": -number}
+            store.append("orders", {"pears": number}, **fields if number % 3 else {})
+            store.append("visits", b"\xff" * 500, compression="lz4", properties={"shop": "\u20ac"})
+        packed = [Message("orders", {"pears": 1}, tag=tag) for tag in ("paid", None, "new")]
+        store.append_packed("orders", packed, born_host=("::1", 80))
+        yield store
+
+
+def row_of(message, names):
+    def value(name):
+        if name.endswith("_timestamp"):
+            return EPOCH + timedelta(milliseconds=getattr(message, f"{name}_ms"))
+        found = getattr(message, name)
+        if name.endswith("_host"):
+            return f"[{found[0]}]:{found[1]}" if ":" in found[0] else f"{found[0]}:{found[1]}"
+        return {"body": bytes, "properties": lambda it: list(it.items())}.get(name, lambda it: it)(
+            found
+        )
+
+    return {name: value(name) for name in names}
+
+
+def check_has_rest(pyarrow, scan):
+    """Checks that a table has what the scan then returns."""
+    table = pyarrow.table(scan)
+    table.validate(full=True)
+    assert table.to_pylist() == [row_of(message, table.column_names) for message in scan]
+    return table
+
+
+def test_the_recipe_loads_each_order(store, tmp_path, monkeypatch):
+    for _ in range(30):
+        store.append_packed("orders", [{"pears": 2, "item": "x" * 200}] * 1000)
+    store.flush()
     monkeypatch.chdir(tmp_path)
-    monkeypatch.syspath_prepend(tmp_path)
-    variables = {}
-    exec(BLOCKS["run by tests/frameworks/test_data_frames.py"], variables)
-    return variables
+    loaded = {}
+    exec(BLOCKS["run by tests/frameworks/test_data_frames.py"], loaded)
+    expected = [bytes(message.body) for message in store.scan(topic="orders")]
+    assert loaded["in_polars"]["body"].to_list() == list(loaded["in_pandas"]["body"]) == expected
+    assert loaded["pears"] == [(sum(range(100)) + 3 + 60_000,)]
 
 
-def test_each_library_has_each_order(loaded):
-    rows = [order | {"coupon": None} for order in ORDERS] + [LAST]
-    assert loaded["in_pandas"].astype(object).fillna("").to_dict("records") == [
-        row | {"coupon": row["coupon"] or ""} for row in rows
-    ]
-    assert loaded["in_polars"].to_dicts() == rows
-    assert loaded["in_duckdb"].fetchall() == [tuple(row.values()) for row in rows]
+@pytest.mark.parametrize(
+    ("options", "count"),
+    [
+        ({}, 198),
+        ({"topic": "orders", "reverse": True}, 98),
+        ({"filter": "paid"}, 62),
+        ({"topic": "orders", "key": "ada"}, 61),
+        ({"topic": "orders", "unpack": False}, 96),
+        ({"name": "uplink"}, 198),
+        ({"topic": "no topic"}, 0),
+    ],
+)
+def test_a_table_has_the_rest_of_its_scan(pyarrow, store, options, count):
+    scan = store.scan(**options)
+    list(islice(scan, 5))
+    assert len(check_has_rest(pyarrow, scan)) == count
+    assert len(pyarrow.table(scan)) == 0
 
 
-def test_the_output_of_the_tool_has_the_offsets(loaded):
-    with open("all.jsonl", "wb") as file:
-        command = [built("cairnlog"), "cat", "data", "-t", "orders", "--json", "--unpack"]
-        subprocess.run(command, stdout=file, check=True)
-    expected = list(range(len(ORDERS) + 1))
-    assert list(loaded["pandas"].read_json("all.jsonl", lines=True)["queue_offset"]) == expected
-    assert list(loaded["polars"].read_ndjson("all.jsonl")["queue_offset"]) == expected
-    found = loaded["duckdb"].sql("SELECT queue_offset FROM 'all.jsonl'").fetchall()
-    assert found == [(offset,) for offset in expected]
+def test_a_tail_and_a_scan_of_asyncio_are_tables(pyarrow, store, tmp_path):
+    assert len(check_has_rest(pyarrow, store.tail_log(0, topic="orders", timeout=0))) == 103
+
+    async def count():
+        async with await AsyncStore.open_reader(tmp_path / "data") as reader:
+            return len(await asyncio.to_thread(pyarrow.table, reader.scan(topic="visits")))
+
+    assert asyncio.run(count()) == 100
+
+
+def test_two_queries_read_one_scan(store):
+    orders = store.scan(topic="orders")
+    duckdb = importlib.import_module("duckdb")
+    query = "SELECT count(*), count(tag), max(keys[2]), max(properties['TAGS']) FROM orders"
+    for _ in range(2):
+        assert duckdb.sql(query).fetchall() == [(103, 68, "k\u00e9y-98", "paid")]
+    assert orders.offset == 0
+
+
+def test_bytes_that_are_not_utf8_are_replaced(pyarrow, tmp_path):
+    with Store.open(tmp_path, segment_size_bytes="1M") as store:
+        placed = store.append("t", "x", tag="a?", keys=["k?"], properties={"p?": "1", "p!": "2?"})
+        odd = bytes.maketrans(b"?!", b"\xff\xfe")
+        rewrite(store, placed, lambda record: record[:90] + record[90:].translate(odd))
+        [row] = pyarrow.table(store.scan()).to_pylist()
+    assert (row["tag"], row["keys"]) == ("a\ufffd", ["k\ufffd"])
+    assert [pair for pair in row["properties"] if pair[0][0] == "p"] == [("p\ufffd", "2\ufffd")]
+
+
+def test_batches_are_bounded_and_outlive_their_store(pyarrow, store):
+    for _ in range(40):
+        store.append("large", bytes(500_000), compression="zstd")
+    stream = pyarrow.RecordBatchReader.from_stream(store.scan(topic="large"))
+    first = stream.read_next_batch()
+    assert 1 < len(first) < 20
+    store.close()
+    with pytest.raises(OSError, match="STORE_CLOSED"):
+        stream.read_all()
+    del stream
+    assert first["body"][0].as_py() == bytes(500_000)
+
+
+def test_an_error_of_the_scan_reaches_the_caller(pyarrow, store):
+    scan = store.scan()
+    with open(store.path / "commitlog" / ("0" * 20), "r+b") as file:
+        file.seek(next(store.scan(topic="visits")).physical_offset + 90)
+        file.write(b"?")
+    for load in (pyarrow.table, importlib.import_module("polars").DataFrame):
+        with pytest.raises(Exception, match="CORRUPTION"):
+            load(scan)
+    assert len(pyarrow.table(store.scan(on_damage="skip"))) == 202
+
+    for _ in range(3):
+        store.append("large", bytes(600_000))
+    store.flush()
+    store.remove_before(store.max_offset)
+    with pytest.raises(OffsetError):
+        pyarrow.table(scan)
+    scan.close()
+    with pytest.raises(ClosedError):
+        pyarrow.table(scan)

@@ -14,7 +14,7 @@ use crate::delays::DelayedMessages;
 use crate::errors::OrRaise;
 use crate::read::{self, FilterArgument, QueueRange};
 use crate::scan::{Kind, Scan, on_damage_of};
-use crate::scan_request::{KeyScan, open_scan};
+use crate::scan_request::ScanRequest;
 use crate::tail::Tail;
 use crate::time::{self, Moment, Timeout};
 use crate::view::MessageView;
@@ -119,14 +119,16 @@ impl ReadableStore {
         options.filter = filter.map(|filter| read::filter(py, Some(filter))).transpose()?;
         options.from_time = from_time.map(|time| time.0);
         options.until_time = until_time.map(|time| time.0);
-        let by_key = |key| KeyScan::new(Arc::clone(&store.opened), options.clone(), topic, key);
-        let by_key = key.map(by_key).transpose().or_raise(py)?;
-        let mut options: ScanOptions<'_> = options;
-        options.topic = topic;
-        options.name = name;
-        let scan = blocking::run(py, || open_scan(&store.opened, options)).or_raise(py)?;
+        key.map(cairnlog::Store::check_key).transpose().or_raise(py)?;
+        let request = ScanRequest {
+            store: Arc::clone(&store.opened),
+            options,
+            topic: topic.map(str::to_owned),
+            key: key.map(str::to_owned),
+            is_tail: false,
+        };
         let kind = if durable || name.is_some() { Kind::DurableScan } else { Kind::Scan };
-        Ok(Scan::new(slf, scan, by_key, kind))
+        Scan::begin(slf, request, name, kind)
     }
 
     /// Returns an iterator over the log that waits at its end for new messages.
@@ -157,10 +159,16 @@ impl ReadableStore {
                         new messages only";
             return Err(crate::errors::invalid_argument(slf.py(), what.to_owned()));
         };
-        let filter = filter.map(|filter| read::filter(slf.py(), Some(filter))).transpose()?;
-        let open = || store.opened.tail_log(topic, PhysicalOffset::new(from), filter);
-        let tail = blocking::run(slf.py(), open).or_raise(slf.py())?;
-        Ok(Scan::new(slf, tail, None, Kind::Tail(timeout)))
+        let mut options = ScanOptions::new().from_offset(PhysicalOffset::new(from));
+        options.filter = filter.map(|filter| read::filter(slf.py(), Some(filter))).transpose()?;
+        let request = ScanRequest {
+            store: Arc::clone(&store.opened),
+            options,
+            topic: topic.map(str::to_owned),
+            key: None,
+            is_tail: true,
+        };
+        Scan::begin(slf, request, None, Kind::Tail(timeout))
     }
 
     /// Reads messages of one queue.

@@ -214,7 +214,9 @@ public final class MessageView {
     List<MessageView> messages = new ArrayList<>();
     WeakReference<ReadableStore> noStore = new WeakReference<>(null);
     for (int next = 0; next < unpacked.length; next = Records.end(unpacked, next)) {
-      messages.add(new MessageView(unpacked, next, noStore));
+      // A message that is kept must not keep the others.
+      byte[] own = Arrays.copyOfRange(unpacked, next, Records.end(unpacked, next));
+      messages.add(new MessageView(own, 0, noStore));
     }
     return Collections.unmodifiableList(messages);
   }

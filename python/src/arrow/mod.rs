@@ -1,0 +1,148 @@
+//! Gives the messages of a scan as a stream of Arrow's record batches. No call of the stream
+//! attaches to the interpreter.
+
+mod abi;
+mod columns;
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use cairnlog::{
+    BorrowedMessage, Error, FirstMessage, PROPERTY_TAGS, RecordView, Result, Scan, Sink, Status,
+};
+use pyo3::prelude::*;
+use pyo3::types::PyCapsule;
+
+use self::abi::{Array, ArrowArrayStream, Batches, Field};
+use self::columns::{Binary, Column, OptionalTexts, TextLists, TextMaps, Texts, Times, field};
+use crate::store::StoreHandle;
+
+/// A batch ends with the message that brings it to about this size.
+const BATCH_BYTES: usize = 4 << 20;
+
+/// Returns the capsule of a stream that reads a scan to its present end.
+pub(crate) fn stream_of(
+    py: Python<'_>,
+    store: StoreHandle,
+    scan: Scan,
+) -> PyResult<Bound<'_, PyCapsule>> {
+    let messages = Messages { store, scan, hosts: Default::default() };
+    PyCapsule::new_with_value(py, ArrowArrayStream::new(Box::new(messages)), c"arrow_array_stream")
+}
+
+macro_rules! table {
+    ($($column:ident as $name:literal: $type:ty,)+) => {
+        #[derive(Default)]
+        struct Table {
+            $($column: $type,)+
+        }
+
+        impl Table {
+            fn schema() -> Field {
+                field(c"", c"+s", vec![$(<$type>::field($name)),+])
+            }
+
+            fn finish(self) -> Array {
+                let length = self.flag.len();
+                Array { length, children: vec![$(self.$column.finish()),+], ..Array::default() }
+            }
+        }
+    };
+}
+
+table! {
+    topic as c"topic": Texts,
+    queue_id as c"queue_id": Vec<i32>,
+    queue_offset as c"queue_offset": Vec<i64>,
+    physical_offset as c"physical_offset": Vec<i64>,
+    end_offset as c"end_offset": Vec<i64>,
+    offset_message_id as c"offset_message_id": Texts,
+    store_timestamp as c"store_timestamp": Times,
+    born_timestamp as c"born_timestamp": Times,
+    tag as c"tag": OptionalTexts,
+    keys as c"keys": TextLists,
+    properties as c"properties": TextMaps,
+    body as c"body": Binary,
+    flag as c"flag": Vec<i32>,
+    sys_flag as c"sys_flag": Vec<i32>,
+    reconsume_times as c"reconsume_times": Vec<i32>,
+    prepared_transaction_offset as c"prepared_transaction_offset": Vec<i64>,
+    born_host as c"born_host": Texts,
+    store_host as c"store_host": Texts,
+}
+
+/// The last address of a column, with its text.
+#[derive(Default)]
+struct LastHost(Option<(SocketAddr, String)>);
+
+impl LastHost {
+    #[inline]
+    fn text_of(&mut self, host: SocketAddr) -> &[u8] {
+        self.0.take_if(|(last, _)| *last != host);
+        self.0.get_or_insert_with(|| (host, host.to_string())).1.as_bytes()
+    }
+}
+
+impl Table {
+    /// Adds a row, and returns about its size.
+    #[inline]
+    fn push(&mut self, record: RecordView<'_>, hosts: &mut [LastHost; 2]) -> Result<usize> {
+        let body = record.content()?;
+        self.topic.push(record.topic_bytes());
+        self.queue_id.push(record.queue_id());
+        self.queue_offset.push(record.queue_offset().to_i64());
+        self.physical_offset.push(record.physical_offset().to_i64());
+        self.end_offset.push(record.end_offset().to_i64());
+        self.offset_message_id.push(record.offset_message_id().as_bytes());
+        self.store_timestamp.0.push(record.store_timestamp_ms());
+        self.born_timestamp.0.push(record.born_timestamp_ms());
+        let properties = record.properties();
+        self.tag.push(properties.clone().find(PROPERTY_TAGS));
+        self.keys.push(record.key_bytes());
+        self.properties.push(properties);
+        self.body.push(&body);
+        self.flag.push(record.flag());
+        self.sys_flag.push(record.sys_flag_of_content());
+        self.reconsume_times.push(record.reconsume_times());
+        self.prepared_transaction_offset.push(record.prepared_transaction_offset());
+        self.born_host.push(hosts[0].text_of(record.born_host()));
+        self.store_host.push(hosts[1].text_of(record.store_host()));
+        Ok(record.bytes().len() - record.body().len() + body.len())
+    }
+}
+
+struct Messages {
+    store: StoreHandle,
+    scan: Scan,
+    hosts: [LastHost; 2],
+}
+
+impl Batches for Messages {
+    fn schema(&self) -> Field {
+        Table::schema()
+    }
+
+    fn next(&mut self) -> Result<Option<Array>> {
+        let mut table = Table::default();
+        let mut size = Ok(0);
+        while size.as_ref().is_ok_and(|bytes| *bytes < BATCH_BYTES) {
+            let mut add = |message: BorrowedMessage<'_>| {
+                let before = size.as_ref().copied().unwrap_or_default();
+                size = table.push(message.record(), &mut self.hosts).map(|bytes| before + bytes);
+                size.as_ref().is_ok_and(|bytes| *bytes < BATCH_BYTES)
+            };
+            let first = FirstMessage::Wait(Duration::ZERO);
+            if self.scan.read_ahead(first, usize::MAX, Sink::Function(&mut add))?.count == 0 {
+                break;
+            }
+        }
+        if size? > 0 {
+            return Ok(Some(table.finish()));
+        }
+        // The scan of a writer just ends when it is closed.
+        if self.store.is_closed() {
+            return Err(Error::new(Status::StoreClosed, "the store was closed"));
+        }
+        Ok(None)
+    }
+}
