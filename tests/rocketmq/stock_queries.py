@@ -172,6 +172,7 @@ def compare_answers(
     *,
     tag_rule: TagRule = "hash",
     exact_keys: bool = False,
+    finds_prepared: bool = True,
 ) -> list[str]:
     """Returns the differences between the answers of ``ours`` and those of the model and RocketMQ.
 
@@ -179,7 +180,8 @@ def compare_answers(
     read it may leave out min, max and body_sha256. With the tag rule "text" it must compare the
     tags themselves, where RocketMQ compares only hashes and leaves the rest to the consumer. With
     exact_keys, a search by key must give exactly RocketMQ's result, even at the limits of time and
-    number. See StoreModel.key_differences.
+    number. See StoreModel.key_differences. Without finds_prepared, it must leave out prepared
+    records.
     """
     assert len(seen.answers) == len(case.queries)
     differences = []
@@ -187,7 +189,7 @@ def compare_answers(
         answer = _like_stock(case.model, query, ours(query))
         rule: TagRule = "hash" if query.get("topic") == _SCHEDULE_TOPIC else tag_rule
         if query["op"] == "key" and not exact_keys:
-            found = case.model.key_differences(query, answer["physical_offsets"])
+            found = case.model.key_differences(query, answer["physical_offsets"], finds_prepared)
             found = [f"{query}: {one}" for one in found]
         else:
             found = _differences(case.model, query, answer, rule)

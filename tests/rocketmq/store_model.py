@@ -34,7 +34,7 @@ INNER_BATCH = 0x80
 MAX_KEY_RESULTS = 64
 NO_LIMIT = (1 << 31) - 1
 _TRANSACTION_TYPE = 0b1100
-_COMMIT, _ROLLBACK = 0b1000, 0b1100
+_PREPARED, _COMMIT, _ROLLBACK = 0b0100, 0b1000, 0b1100
 _SCHEDULE_TOPIC = "SCHEDULE_TOPIC_XXXX"
 _DELAY_SECONDS = (1, 5, 10, 30, *range(60, 601, 60), 1200, 1800, 3600, 7200)
 _SCAN_BYTES = 16_000
@@ -258,7 +258,9 @@ class StoreModel:
         same = (one for one in found[:most] if (one.topic, one.key) == (topic, key))
         return sorted({one.record["physical_offset"] for one in same})
 
-    def key_differences(self, query: Record, offsets: Sequence[int]) -> list[str]:
+    def key_differences(
+        self, query: Record, offsets: Sequence[int], finds_prepared: bool = True
+    ) -> list[str]:
         """Returns the faults in an answer to a search by key, which may differ from RocketMQ's.
 
         Several answers can be right. The index counts time in whole seconds. An entry with the same
@@ -273,6 +275,7 @@ class StoreModel:
             for file in reversed(self.index)
             for one in reversed(file.entries.get(index_hash(topic, key), []))
             if _may_match(query, one)
+            if finds_prepared or one.record["sys_flag"] & _TRANSACTION_TYPE != _PREPARED
         ]
         possible = {one.record["physical_offset"] for same, one in entries if same}
         differences = []

@@ -491,7 +491,7 @@ def test_cairnlog_answers_what_rocketmq_does(
     with open_as_asked(one, tmp_path / "store") as store:
         assert store.wait_dispatched(store.positions().max_offset, 60)
         ours = cairnlog_answers(store)
-        differences = compare_answers(one, seen, ours, SEED, tag_rule="text")
+        differences = compare_answers(one, seen, ours, SEED, tag_rule="text", finds_prepared=False)
         assert not differences, "\n".join(differences)
 
 
