@@ -47,6 +47,18 @@ impl Cursor {
         pin: impl FnOnce(u64) -> Option<Pin>,
         take: impl FnOnce(&Pin, RecordLayout) -> R,
     ) -> Option<std::result::Result<R, Box<(Pin, NoRecord)>>> {
+        Some(match self.peek(pin)? {
+            Ok(layout) => Ok(self.pass(layout, take)?),
+            Err(none) => Err(none),
+        })
+    }
+
+    /// The first half of [`Self::read`], which does not move.
+    #[inline(always)]
+    pub(super) fn peek(
+        &mut self,
+        pin: impl FnOnce(u64) -> Option<Pin>,
+    ) -> Option<std::result::Result<RecordLayout, Box<(Pin, NoRecord)>>> {
         let at = self.position;
         if self.pin.is_none() {
             self.pin = pin(at);
@@ -60,6 +72,23 @@ impl Cursor {
                 Err(reason) => return Some(Err(Box::new((self.pin.take()?, reason)))),
             },
         };
+        Some(Ok(layout))
+    }
+
+    /// Begins at the record that [`Self::peek`] has found.
+    #[inline(always)]
+    pub(super) fn pin(&self) -> Option<&Pin> {
+        self.pin.as_ref()
+    }
+
+    /// The second half of [`Self::read`].
+    #[inline(always)]
+    pub(super) fn pass<R>(
+        &mut self,
+        layout: RecordLayout,
+        take: impl FnOnce(&Pin, RecordLayout) -> R,
+    ) -> Option<R> {
+        let rest = self.pin.as_mut()?;
         let size = layout.size as usize;
         let taken = take(rest, layout);
         self.position += size as u64;
@@ -70,7 +99,7 @@ impl Cursor {
         if !rest.advance(size) {
             self.pin = None;
         }
-        Some(Ok(taken))
+        Some(taken)
     }
 }
 

@@ -418,20 +418,14 @@ impl Scan {
                     Err(error) => return Some(Err(error)),
                 }
             }
-            let Self { queue, cursor, unpacking, hidden, .. } = self;
-            let read = cursor.read(
-                |at| queue.pin(at),
-                #[inline(always)]
-                |pin, layout| (!unpacking.takes(pin, layout, hidden)).then(|| take(pin, layout)),
-            );
-            let (pin, reason) = match read {
-                Some(Ok(message)) => {
+            let queue = &self.queue;
+            let (pin, reason) = match self.cursor.peek(|at| queue.pin(at)) {
+                Some(Ok(layout)) => {
                     self.on_boundary = true;
-                    let Some(message) = message else {
-                        self.enter_pack();
+                    if self.unpacking.may_take(self.cursor.pin()?, layout) && self.enter_if_pack() {
                         continue;
-                    };
-                    return Some(Ok(message));
+                    }
+                    return self.cursor.pass(layout, &mut take).map(Ok);
                 }
                 Some(Err(other)) => *other,
                 None => match self.look_for_file() {
@@ -462,7 +456,8 @@ impl Scan {
         if !self.unpacking.is_in_pack() {
             let Some(layout) = self.step_back()? else { return Ok(None) };
             let pin = self.reverse.as_ref().and_then(|reverse| reverse.pin());
-            if !pin.is_some_and(|pin| self.unpacking.takes(pin, layout, &self.hidden)) {
+            let may_be_pack = pin.filter(|pin| self.unpacking.may_take(pin, layout));
+            if !may_be_pack.is_some_and(|pin| self.unpacking.takes(pin, layout, &self.hidden)) {
                 let pin = self.reverse.as_ref().and_then(|reverse| reverse.pin());
                 return Ok(pin.map(|pin| Step::Message(pin, layout)));
             }

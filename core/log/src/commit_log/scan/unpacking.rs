@@ -12,7 +12,8 @@ use super::hidden::Hidden;
 use crate::commit_log::lookup::{no_record_begins, pack_around};
 use crate::commit_log::message_view::view;
 use crate::files::codec::RecordView;
-use crate::files::codec::record::RecordLayout;
+use crate::files::codec::pack::may_be_packed;
+use crate::files::codec::record::{CrcCheck, Parsed, RecordLayout, parse};
 use crate::files::codec::unpack::Pack;
 use crate::files::mapped::Pin;
 use crate::runtime::error::{Error, Result};
@@ -80,15 +81,15 @@ pub(super) enum Step<'a> {
 }
 
 impl Unpacking {
-    /// Keeps a stored record if the scan's next steps must unpack it.
+    /// False for most records that [`Self::takes`] leaves alone.
     #[inline(always)]
-    pub(super) fn takes(&mut self, pin: &Pin, layout: RecordLayout, hidden: &Hidden) -> bool {
-        (view(pin, layout).may_be_packed() || self.mode == Unpack::All)
-            && self.takes_if_packed(pin, layout, hidden)
+    pub(super) fn may_take(&self, pin: &Pin, layout: RecordLayout) -> bool {
+        may_be_packed(pin.bytes(), layout) || self.mode == Unpack::All
     }
 
+    /// Keeps a stored record if the scan's next steps must unpack it.
     #[inline(never)]
-    fn takes_if_packed(&mut self, pin: &Pin, layout: RecordLayout, hidden: &Hidden) -> bool {
+    pub(super) fn takes(&mut self, pin: &Pin, layout: RecordLayout, hidden: &Hidden) -> bool {
         let stored = view(pin, layout);
         let is_packed = match self.mode {
             Unpack::Nothing => false,
@@ -213,6 +214,21 @@ impl Scan {
     #[must_use]
     pub fn is_in_pack(&self) -> bool {
         self.unpacking.is_in_pack()
+    }
+
+    /// Moves past the record at the cursor if the next steps must unpack it. This parses it again,
+    /// so that the caller can keep the layout of other records in registers.
+    #[cold]
+    pub(super) fn enter_if_pack(&mut self) -> bool {
+        let Some(pin) = self.cursor.pin() else { return false };
+        let parsed = parse(pin.bytes(), self.cursor.position, CrcCheck::Skip);
+        let Ok(Parsed::Record(layout)) = parsed else { return false };
+        let is_pack = self.unpacking.takes(pin, layout, &self.hidden);
+        if is_pack {
+            self.cursor.pass(layout, |_, _| ());
+            self.enter_pack();
+        }
+        is_pack
     }
 
     /// Call this when [`Unpacking::takes`] has kept a record, and the cursor has passed it.

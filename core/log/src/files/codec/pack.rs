@@ -11,7 +11,7 @@ use super::properties::{
     MAX_PROPERTIES_BYTES, PACK_MARK, PROPERTY_KEYS, PROPERTY_PACK, PROPERTY_TAGS,
     PROPERTY_UNIQUE_KEY, PropertyIter, split_keys,
 };
-use super::record::sys_flag;
+use super::record::{RecordLayout, sys_flag};
 use super::{RecordView, java_hash};
 use crate::collections::Sort;
 use crate::runtime::error::{Error, Result};
@@ -149,22 +149,24 @@ pub(super) fn keys_in(encoded: &[u8]) -> impl Iterator<Item = &[u8]> {
     value(PROPERTY_UNIQUE_KEY).into_iter().chain(split_keys(value(PROPERTY_KEYS).unwrap_or(&[])))
 }
 
-impl RecordView<'_> {
-    /// False for most records that are neither compressed nor a pack or an inner batch. It reads no
-    /// property: an uncompressed pack begins with the size of an item.
-    #[inline(always)]
-    pub(crate) fn may_be_packed(&self) -> bool {
-        let body = self.body();
-        self.sys_flag() & (sys_flag::COMPRESSED | sys_flag::INNER_BATCH) != 0
-            || body.first_chunk().is_some_and(|it| u32::from_be_bytes(*it) as usize <= body.len())
-    }
+/// False for most records that are neither compressed nor a pack or an inner batch. It reads no
+/// property: an uncompressed pack begins with the size of an item.
+#[inline(always)]
+pub(crate) fn may_be_packed(record: &[u8], layout: RecordLayout) -> bool {
+    // The lengths of the topic and the properties follow even the shortest body.
+    let start = layout.body_start as usize;
+    let first = record.get(start..start + 4).and_then(<[u8]>::first_chunk);
+    first.is_some_and(|size| (1..=layout.body_bytes).contains(&u32::from_be_bytes(*size)))
+        || layout.sys_flag & (sys_flag::COMPRESSED | sys_flag::INNER_BATCH) != 0
+}
 
+impl RecordView<'_> {
     /// Whether the record is a whole pack or inner batch.
     #[doc(hidden)]
     #[must_use]
     #[inline]
     pub fn is_pack(&self) -> bool {
-        self.may_be_packed() && self.tagging().has_items()
+        may_be_packed(self.bytes(), self.layout()) && self.tagging().has_items()
     }
 
     /// Whether it is one that this build can decompress.
@@ -223,7 +225,7 @@ impl RecordView<'_> {
 
     #[inline]
     pub(crate) fn may_have_packed_keys(&self) -> bool {
-        self.may_be_packed() && self.tagging().may_have(b'k')
+        may_be_packed(self.bytes(), self.layout()) && self.tagging().may_have(b'k')
     }
 
     #[inline]

@@ -41,6 +41,11 @@ impl<'a> RecordView<'a> {
         Self { bytes: bytes.get(..layout.size as usize).unwrap_or(bytes), layout }
     }
 
+    #[inline(always)]
+    pub(super) fn layout(&self) -> RecordLayout {
+        self.layout
+    }
+
     /// For a record whose CRC is wrong.
     pub(crate) fn has_only_damaged_body(&self) -> bool {
         has_only_damaged_body(self.bytes, &self.layout)
