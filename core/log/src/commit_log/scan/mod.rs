@@ -404,7 +404,11 @@ impl Scan {
             // This is the only check that the options cost for each record.
             if self.cursor.position >= self.allowed_to {
                 if self.unpacking.is_in_pack() || self.is_reverse() {
-                    let taken = match self.step_slowly().transpose()? {
+                    let step = match self.unpacking.next_built(self.reverse.is_some()) {
+                        Some((pin, layout)) => Ok(Step::Message(pin, layout)),
+                        None => self.step_slowly().transpose()?,
+                    };
+                    let taken = match step {
                         Ok(Step::Message(pin, layout)) => Some(take(pin, layout)),
                         Ok(Step::Passed(bytes)) => pass(bytes),
                         Err(error) => return Some(Err(error)),

@@ -3,7 +3,6 @@
 //! The cursor moves over stored records as in any scan. When it has passed a pack, the scan returns
 //! the messages of that pack before it moves on. It builds their records a chunk at a time.
 
-use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -69,8 +68,8 @@ struct LastPack {
     pack: Pack,
     /// The records that were built last, or the stored one if it stays whole.
     pin: Option<Pin>,
-    /// Where the next messages begin in the pin.
-    built: VecDeque<(usize, RecordLayout)>,
+    /// Where the next messages begin in the pin. The next one is the last.
+    built: Vec<(usize, RecordLayout)>,
 }
 
 /// The result of a step in a pack.
@@ -150,6 +149,21 @@ impl Unpacking {
             _ => border,
         };
         offset.max(self.until_inside)
+    }
+
+    /// Moves past the next message of a pack, if its record is built.
+    #[inline(always)]
+    pub(super) fn next_built(&mut self, is_reverse: bool) -> Option<(&Pin, RecordLayout)> {
+        let LastPack { pin, built, .. } = &mut **self.last.as_mut()?;
+        let (start, layout) = built.pop()?;
+        if is_reverse {
+            self.rest.end -= 1;
+        } else {
+            self.rest.start += 1;
+        }
+        let pin = pin.as_mut()?;
+        pin.seek(start as u64);
+        Some((pin, layout))
     }
 
     /// Makes the next step return the last message of a pack again.
@@ -241,37 +255,31 @@ impl Scan {
         self.allowed_to = 0;
     }
 
-    /// Moves past the next message of the pack that the scan [is in](Unpacking::is_in_pack).
+    /// Moves past the next message of the pack that the scan [is in](Unpacking::is_in_pack), if its
+    /// record is not built yet.
     #[inline(never)]
     pub(super) fn step_in_pack(&mut self) -> Result<Step<'_>> {
-        if self.unpacking.last.as_ref().is_none_or(|last| last.built.is_empty()) {
-            self.hide_deleted()?;
-        }
-        let whole = if self.unpacking.passed.is_some() { self.take_apart()? } else { None };
+        self.hide_deleted()?;
+        let whole = self.take_apart()?;
         let is_reverse = self.is_reverse();
         let Unpacking { rest, last, .. } = &mut self.unpacking;
         let LastPack { pack, pin, built } = &mut **last.get_or_insert_default();
-        if let Some((stored, layout)) = whole {
-            return Ok(Step::Message(pin.insert(stored), layout));
-        }
-        if built.is_empty() && rest.start < rest.end {
+        let content_bytes = pack.content_bytes();
+        if whole.is_none() && rest.start < rest.end {
             let chunk = if is_reverse {
                 pack.build_chunk(rest.clone().rev(), built)
             } else {
                 pack.build_chunk(rest.clone(), built)
             };
             *pin = Some(Pin::of_bytes(chunk?));
+            built.reverse();
         }
-        let (Some((start, layout)), Some(pin)) = (built.pop_front(), pin) else {
-            return Ok(Step::Passed(pack.content_bytes()));
-        };
-        if is_reverse {
-            rest.end -= 1;
-        } else {
-            rest.start += 1;
+        if let Some((stored, layout)) = whole {
+            let last = self.unpacking.last.get_or_insert_default();
+            return Ok(Step::Message(last.pin.insert(stored), layout));
         }
-        pin.seek(start as u64);
-        Ok(Step::Message(pin, layout))
+        let next = self.unpacking.next_built(is_reverse);
+        Ok(next.map_or(Step::Passed(content_bytes), |(pin, layout)| Step::Message(pin, layout)))
     }
 
     /// Selects the wanted messages of the record that the cursor has passed. Returns that record if

@@ -224,7 +224,7 @@ impl Pack {
     pub(crate) fn build_chunk(
         &self,
         indexes: impl Iterator<Item = usize>,
-        records: &mut impl Extend<(usize, RecordLayout)>,
+        records: &mut Vec<(usize, RecordLayout)>,
     ) -> Result<Vec<u8>> {
         let mut chunk = Vec::new();
         let mut indexes = indexes.peekable();
@@ -236,13 +236,13 @@ impl Pack {
             } else if chunk.len() + size > CHUNK_BYTES {
                 break;
             }
-            records.extend([(chunk.len(), self.build(index, &mut chunk))]);
+            records.push((chunk.len(), self.build(index, &mut chunk)));
         }
         Ok(chunk)
     }
 
     /// `load` has checked the sizes, so the casts lose nothing.
-    #[inline]
+    #[inline(always)]
     fn build(&self, index: usize, chunk: &mut Vec<u8>) -> RecordLayout {
         let Self { template, content, .. } = self;
         let number = self.selected[index];
