@@ -328,12 +328,14 @@ def test_a_cancelled_step_does_not_end_a_loop(directory: Path, kind: str) -> Non
                     await store.append_many(number(at) for at in range(40))
                 step = asyncio.ensure_future(anext(messages))
                 await asyncio.sleep(0)
-                step.cancel()
-                with pytest.raises(asyncio.CancelledError):
-                    await step
+                # A message that is there can have needed no wait.
+                found = [] if step.cancel() else [step.result()]
+                if not found:
+                    with pytest.raises(asyncio.CancelledError):
+                        await step
                 if first == 40:
                     await store.append_many(number(at) for at in range(40, 80))
-                found = [await anext(messages) for _ in range(40)]
+                found += [await anext(messages) for _ in range(40 - len(found))]
                 bodies = [getattr(one, "message", one).body for one in found]
                 assert [int(body) for body in bodies] == list(range(first, first + 40))
 
