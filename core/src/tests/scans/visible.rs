@@ -269,6 +269,8 @@ fn each_way_to_read_has_the_visible_messages() {
         }
     }
     world.append(&store, 50, false);
+    // A copy is the store of one moment only while the dispatcher has nothing to write.
+    wait_for_queues(&store);
     world.check(&open_reader(&world.scene.copy()), "reader after a kill");
     store.close().unwrap();
     let small = Log::open_reader(world.scene.path(), &world.scene.options).unwrap();
