@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 import cairnlog
+from harness.log_records import body_as_stored
 from rocketmq.stock_judge import Inspection, Observation, Record, Release, judge_all
 from rocketmq.store_model import MAX_KEY_RESULTS, Queue, StoreModel, TagRule
 
@@ -31,7 +32,6 @@ _KEY_COUNTS = (1, 2, 3, 10, 63, 64, 65, 100)
 # Only RocketMQ must give these fields in its answer to a read.
 _OPTIONAL = ("min", "max", "body_sha256")
 _SHOWN = 10
-_IPV6_FLAGS = 0x30
 # The queue units of this topic have delivery times in place of the hashes of tags.
 _SCHEDULE_TOPIC = "SCHEDULE_TOPIC_XXXX"
 
@@ -138,7 +138,9 @@ def cairnlog_answers(store: cairnlog.Store) -> Answerer:
                 "min": batch.min_offset,
                 "max": batch.max_offset,
                 "physical_offsets": [message.physical_offset for message in batch],
-                "body_sha256": [_stored_body_sha256(message.record) for message in batch],
+                "body_sha256": [
+                    hashlib.sha256(body_as_stored(message.record)).hexdigest() for message in batch
+                ],
             }
 
     def answer(query: Record) -> Record:
@@ -163,13 +165,6 @@ def cairnlog_answers(store: cairnlog.Store) -> Answerer:
         return {"min": known.first, "max": known.next} if known else {"min": 0, "max": 0}
 
     return answer
-
-
-def _stored_body_sha256(record: memoryview) -> str:
-    """RocketMQ's store returns a body as it is stored, also a compressed one."""
-    ipv6_hosts = (int.from_bytes(record[36:40]) & _IPV6_FLAGS).bit_count()
-    rest = record[84 + 12 * ipv6_hosts :]
-    return hashlib.sha256(rest[4:][: int.from_bytes(rest[:4])]).hexdigest()
 
 
 def compare_answers(

@@ -14,9 +14,10 @@ from pathlib import Path
 import pytest
 
 from cairnlog import Message, Store, encode_batch
+from harness.log_records import body_as_stored
 
-# Where a record with addresses of IPv4 has its system flag, and the size of its body.
-SYS_FLAG_AT, BODY_SIZE_AT = 36, 84
+# Where a record has its system flag.
+SYS_FLAG_AT = 36
 SYS_FLAGS = {"lz4": 0x101, "zstd": 0x201}
 
 
@@ -33,8 +34,7 @@ def contents() -> Iterator[bytes]:
 def stored_body(store: Store, physical_offset: int, method: str) -> bytes:
     record = bytes(next(store.scan(physical_offset, unpack=False)).record)
     assert int.from_bytes(record[SYS_FLAG_AT:][:4]) == SYS_FLAGS[method]
-    size = int.from_bytes(record[BODY_SIZE_AT:][:4])
-    return record[BODY_SIZE_AT + 4 :][:size]
+    return body_as_stored(record)
 
 
 def decompressed_by(program: str, body: bytes) -> bytes:
