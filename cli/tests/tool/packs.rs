@@ -120,6 +120,14 @@ fn each_line_of_a_pack_has_its_id_and_its_run_of_a_command() {
     assert_eq!(stdout_of(&found), "c\n");
     let worked = run(&["work", &store, "-g", "G", "-t", "T", "--idle", "0", "--", "sed", "s/$/,/"]);
     assert_eq!(stdout_of(&worked), "a,b,c,");
+    // The first attempt fails at the last message.
+    let script = r#"echo $CAIRNLOG_JOB_ID; [ "$(cat)$CAIRNLOG_ATTEMPT" != c1 ]"#;
+    let work = ["work", &store, "-g=H", "-t=T", "--set=retry_delays=1ms", "--idle=0"];
+    let mut seen = String::new();
+    while seen.len() < 2 * ids.len() {
+        seen += &stdout_of(&run(&[&work[..], &["--", "sh", "-c", script]].concat()));
+    }
+    assert_eq!(seen, ids.repeat(2));
 }
 
 #[test]

@@ -14,7 +14,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 use std::{env, fs};
 
-use cairnlog::{ConsumeStatus, ConsumerOptions, Delivery, PushOptions, Store, StoreOptions};
+use cairnlog::{
+    ConsumeStatus, ConsumerOptions, Delivery, PushOptions, Store, StoreOptions,
+    decode_offset_message_id,
+};
 use jiff::SignedDuration;
 use parking_lot::Mutex;
 
@@ -210,8 +213,9 @@ impl Worker {
         let mut result = None;
         let ended = job.message().unpack().map(|messages| {
             let mut ended = Ok((ExitStatus::default(), None));
-            for message in messages {
-                ended = self.execute(job, message.body(), &mut errors, &mut result);
+            for (index, message) in (0..).zip(messages) {
+                let id = id_in_pack(job, index);
+                ended = self.execute(job, &id, message.body(), &mut errors, &mut result);
                 if !matches!(ended, Ok((status, None)) if status.success()) {
                     break;
                 }
@@ -281,6 +285,7 @@ impl Worker {
     fn execute(
         &self,
         job: &Delivery,
+        id: &str,
         body: &[u8],
         errors: &mut ErrorOutput<'_>,
         result: &mut Option<ResultOutput>,
@@ -288,7 +293,7 @@ impl Worker {
         let (program, arguments) = self.command.split_first().ok_or(io::ErrorKind::NotFound)?;
         let mut command = Command::new(program);
         command.args(arguments).envs([
-            ("CAIRNLOG_JOB_ID", job.id()),
+            ("CAIRNLOG_JOB_ID", id.to_owned()),
             ("CAIRNLOG_TOPIC", job.topic()),
             ("CAIRNLOG_GROUP", self.group.clone()),
             ("CAIRNLOG_ATTEMPT", attempt(job).to_string()),
@@ -353,6 +358,14 @@ impl Worker {
         *asked = Instant::now();
         job.must_stop().then_some(Ending::Cancelled)
     }
+}
+
+/// The id that the append has returned for one message of a job. It is the same in each attempt.
+fn id_in_pack(job: &Delivery, index: u64) -> String {
+    let id = job.id();
+    let Some((_, first)) = decode_offset_message_id(&id) else { return id };
+    let offset = format!("{:016X}", first.get() + index);
+    id[..id.len() - offset.len()].to_owned() + &offset
 }
 
 /// From 1 on.
