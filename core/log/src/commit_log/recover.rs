@@ -276,7 +276,7 @@ pub(crate) fn plan(
     topics: &TopicTable,
     reporter: &mut Reporter,
 ) -> Result<Plan> {
-    plan_with(useful_threads(), queue, options, before, known, topics, reporter)
+    plan_with(useful_threads(queue), queue, options, before, known, topics, reporter)
 }
 
 /// Does the work of `plan` with this number of threads.

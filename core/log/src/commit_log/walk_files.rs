@@ -76,8 +76,9 @@ impl Walked {
     }
 }
 
-pub(super) fn useful_threads() -> usize {
-    crate::sys::usable_cores().min(MAX_THREADS)
+/// Each file gets one thread. Counting the cores reads several files of the system.
+pub(super) fn useful_threads(queue: &MappedFileQueue) -> usize {
+    queue.first_two().map_or(1, |_| crate::sys::usable_cores().min(MAX_THREADS))
 }
 
 /// Reads the log from `start` to its last record, and counts the messages of each queue in

@@ -106,7 +106,10 @@ impl<'a> At<'a> {
             foreign(found).map_or(Ok((file, found)), Err)
         });
         // For links, pipes and sockets, the system's own error says little.
-        opened.map_err(|error| self.look().ok().and_then(foreign).unwrap_or(error))
+        opened.map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => error,
+            _ => self.look().ok().and_then(foreign).unwrap_or(error),
+        })
     }
 
     pub(super) fn make_directory(self) -> io::Result<()> {
