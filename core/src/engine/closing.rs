@@ -30,7 +30,7 @@ impl Engine {
     /// Lets retention do a last pass, if it runs here. Otherwise a store that only short commands
     /// use would never delete a file.
     pub(crate) fn clean_before_closing(&self) {
-        if self.retention_thread.is_some()
+        if self.retention.is_some()
             && self.writer.log.check_usable().is_ok()
             && let Err(error) = self.cleaner.closing_pass()
         {
@@ -63,8 +63,8 @@ impl Dependents for Engine {
 
     fn stop_removing(&self) {
         self.cleaner.close();
-        if let Some(thread) = &self.retention_thread {
-            thread.stop_and_join();
+        if let Some(service) = &self.retention {
+            service.stop_and_join();
         }
     }
 

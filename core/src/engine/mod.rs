@@ -45,7 +45,7 @@ use crate::replication::Replication;
 use crate::retention::Cleaner;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
-use crate::runtime::service::ServiceThread;
+use crate::runtime::pool::Service;
 use crate::sys::sync::Mutex;
 use crate::types::stats::StoreStats;
 use crate::writer::Writer;
@@ -60,7 +60,7 @@ pub(crate) struct Engine {
     delays: Option<Arc<ScheduleMessageService>>,
     pub(crate) cleaner: Arc<Cleaner>,
     /// `None` if `retention_enable` is off.
-    retention_thread: Option<ServiceThread>,
+    retention: Option<Service>,
     transactions: Arc<Transactions>,
     /// Covers the look-up of rows of outboxes, and their appends.
     relaying: Mutex<()>,

@@ -1,6 +1,6 @@
 //! Starts the services of a store after recovery.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairnlog_log::Log;
@@ -74,7 +74,6 @@ fn new_writer(recovered: &Recovered, log: Log) -> Writer {
         keys: KeyGenerator::new(recovered.store_host, environment.clock.wall_ms()),
         jobs: None,
         endings: Endings::new(),
-        schedule: OnceLock::new(),
         deduplicator: Deduplicator { index: None, window_ms },
         registry: None,
         moved_spans: Default::default(),
@@ -108,7 +107,6 @@ fn start_with_queues(
     let transactions = Arc::new(Transactions::new(&writer));
     transactions.load(&recovered.log, dispatching.queues(), groups)?;
     let delays = Arc::new(ScheduleMessageService::new(&writer, jobs));
-    recovered.starter.add(&delays);
     if recovered.options.role != Role::Slave
         && let Some(offsets) = delay_offsets
     {
@@ -123,7 +121,7 @@ fn start_with_queues(
         tracing::warn!(%error, "the deleted topics cannot be compared with the log");
     }
     if recovered.environment.is_manual {
-        // A thread that was shut down never starts.
+        // A service that was shut down never starts.
         delays.shutdown();
         #[cfg(test)]
         groups.time_out_by_hand();
@@ -174,7 +172,7 @@ fn new_engine(recovered: &Recovered, services: Services, rules: RetentionRules) 
         delays: delays.clone(),
         rules,
     }));
-    let retention_thread = if options.retention_enable && !environment.is_manual {
+    let retention = if options.retention_enable && !environment.is_manual {
         Some(start_clean_commit_log(Arc::clone(&cleaner), options)?)
     } else {
         None
@@ -191,7 +189,7 @@ fn new_engine(recovered: &Recovered, services: Services, rules: RetentionRules) 
         queues,
         delays,
         cleaner,
-        retention_thread,
+        retention,
         transactions,
         relaying: Mutex::default(),
     })

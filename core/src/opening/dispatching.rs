@@ -17,7 +17,7 @@ use crate::indexes::consume_queue::{ConsumeQueues, StaleUnits};
 use crate::indexes::index::Index;
 use crate::options::delay_levels::DueTimes;
 use crate::runtime::error::Result;
-use crate::runtime::periodic::PeriodicService;
+use crate::runtime::pool::Service;
 use crate::runtime::progress::Reporter;
 use crate::runtime::service::Signal;
 use crate::sys::sync::Mutex;
@@ -29,7 +29,7 @@ pub(crate) struct Dispatching {
     pub(crate) dispatcher: Arc<Dispatcher>,
     reput: ReputMessageService,
     flusher: Arc<QueueFlusher>,
-    flush: PeriodicService,
+    flush: Service,
 }
 
 impl Dispatching {
@@ -108,12 +108,7 @@ impl Dispatching {
             flusher.flush()?;
         }
         let interval = Duration::from_millis(options.flush_consume_queue_interval_ms);
-        let flush = start_flush_consume_queue(
-            Arc::clone(&flusher),
-            interval,
-            dispatched,
-            &recovered.starter,
-        )?;
+        let flush = start_flush_consume_queue(Arc::clone(&flusher), interval, dispatched)?;
         let is_manual = recovered.environment.is_manual;
         let reput = ReputMessageService::start(Arc::clone(&dispatcher), is_manual)?;
         Ok(Self { dispatcher, reput, flusher, flush })

@@ -63,7 +63,7 @@ impl QueueServices {
         let groups = Arc::new(groups);
         let interval = Duration::from_millis(recovered.options.flush_consumer_offset_interval_ms);
         let clock = Arc::clone(&recovered.environment.clock);
-        let config = ConfigService::start(groups, interval, clock, &recovered.starter)?;
+        let config = ConfigService::start(groups, interval, clock)?;
         Ok(Self { dispatching, config, unknown_retries })
     }
 

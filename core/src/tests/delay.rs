@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::retention::THIRD;
 use super::scene::{Scene, wait_for_queues};
@@ -10,7 +11,7 @@ use crate::types::names::SCHEDULE_TOPIC;
 use crate::types::offset::AppendResult;
 use crate::{
     ConsumerOptions, FlushMode, Message, PROPERTY_DELAY, PROPERTY_REAL_QUEUE_ID,
-    PROPERTY_REAL_TOPIC, PropertyIter, ReadRequest, RecordView, Store,
+    PROPERTY_REAL_TOPIC, PropertyIter, QueueOffset, ReadRequest, RecordView, Store,
 };
 
 const STORED: &str = "config/delayOffset.json";
@@ -365,26 +366,8 @@ fn a_store_may_leave_delivery_to_others() {
     assert_eq!(stored(&scene, 1), None);
     scene.options.schedule_enable = true;
     let store = scene.open().unwrap();
-    assert!(store.delivers(), "messages that wait start the thread");
-    store.deliver_due();
+    assert!(store.wait_message("orders", 2, QueueOffset::new(0), PATIENCE).unwrap());
     assert_eq!(arrived(&store), [b"waits"]);
-}
-
-#[test]
-fn a_store_without_delayed_messages_has_no_thread_for_them() {
-    let scene = Scene::new(FlushMode::Async);
-    let store = scene.open().unwrap();
-    store.append(&Message::new("orders", b"plain")).unwrap();
-    wait_for_queues(&store);
-    assert!(!store.delivers());
-    append(&store, b"delayed", 1);
-    assert!(store.delivers());
-    scene.clock.advance_wall_and_steady(1000);
-    store.deliver_due();
-    assert_eq!(arrived(&store), [b"delayed"]);
-    store.close().unwrap();
-    assert!(scene.path().join(STORED).exists());
-    assert!(!scene.open().unwrap().delivers(), "everything was delivered");
 }
 
 /// An offset outside the queue is replaced by the nearest one inside. The file may belong to

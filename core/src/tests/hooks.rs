@@ -59,11 +59,6 @@ impl Store {
         self.engine().dispatch_appended()
     }
 
-    /// Whether the thread that delivers delayed messages was started.
-    pub(crate) fn delivers(&self) -> bool {
-        self.schedule().is_some_and(|delays| delays.thread.is_started())
-    }
-
     /// Appends waiting delayed messages again, as retention does before it removes their log files.
     pub(crate) fn keep_delayed_before(&self, offset: u64) -> Result<()> {
         self.engine().delays.as_ref().unwrap().keep_before(offset)

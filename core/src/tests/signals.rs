@@ -72,7 +72,7 @@ fn threads_of_the_store_block_the_signals_of_the_program() {
     let store = scene.open().unwrap();
     // A thread gets its name when it begins to run.
     let until = Instant::now() + PATIENCE;
-    while checked_threads() < 3 {
+    while checked_threads() < 2 {
         assert!(Instant::now() < until);
         std::thread::yield_now();
     }

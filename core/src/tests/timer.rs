@@ -60,8 +60,6 @@ fn rocketmq_goes_on_where_it_misses_no_message() {
     assert_eq!(bodies(&store, "orders", 2), [&b"first"[..], b"second"]);
     store.close().unwrap();
     assert_eq!(read_time(&scene), 7_200_000);
-    let store = scene.open().unwrap();
-    assert!(!store.delivers(), "nothing waits");
 }
 
 /// If thousands of messages are due in the same second, the store may be closed when only some are

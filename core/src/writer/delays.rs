@@ -1,10 +1,8 @@
 //! Writes the records in which delayed messages wait.
 
-use std::sync::Weak;
-
 use cairnlog_log::internals::{Delayed, RecordWriter};
 
-use super::{Schedule, Writer};
+use super::Writer;
 use crate::files::codec::QueueKind;
 use crate::files::codec::record::NewRecord;
 use crate::options::delay_levels::with_begin;
@@ -43,7 +41,7 @@ impl Writer {
 
     /// Writes the record of a delayed message to the queue where it waits. The message already
     /// counts as one of its real topic: a topic with inner batches refuses it, and a new topic
-    /// takes no inner batches after it. Fails if no thread can be started to deliver it.
+    /// takes no inner batches after it.
     pub(super) fn write_waiting(
         &self,
         records: &RecordWriter<'_>,
@@ -52,7 +50,6 @@ impl Writer {
         topic: &str,
         real_queue_id: i32,
     ) -> Result<AppendResult> {
-        self.schedule.get().and_then(Weak::upgrade).map_or(Ok(()), Schedule::start_thread)?;
         let real = self.topics.queue(topic, real_queue_id);
         let appended = records.with_append_lock(|lock| {
             real.topic.check_kind(QueueKind::Simple)?;

@@ -21,7 +21,7 @@ mod steering;
 mod unique_key;
 
 use std::ops::Range;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::Arc;
 
 use cairnlog_log::Log;
 use cairnlog_log::internals::{Finish, JobWriter, Limits, RecordWriter, TopicTable, check_topic};
@@ -62,18 +62,10 @@ pub(crate) struct Writer {
     /// The job table. `None` in a store without queues.
     pub(crate) jobs: Option<Arc<Jobs>>,
     pub(crate) endings: Endings,
-    /// Set if the store delivers delayed messages.
-    pub(crate) schedule: OnceLock<Weak<dyn Schedule>>,
     /// `None` in a store without queues.
     pub(crate) registry: Option<Registry>,
     /// For each topic and queue id, the last queue offsets that have all moved to its end.
     pub(crate) moved_spans: Mutex<OrderedMap<(String, i32), Range<u64>>>,
-}
-
-/// The service that delivers delayed messages.
-pub(crate) trait Schedule: Send + Sync {
-    /// Starts its thread, unless that runs.
-    fn start_thread(self: Arc<Self>) -> Result<()>;
 }
 
 /// The file `config/topics.json`. RocketMQ serves only the topics in it.

@@ -341,7 +341,7 @@ mod without_address_space {
         }
         let directory = tempfile::tempdir().unwrap();
         let store = Store::open(directory.path(), &patient_options()).unwrap();
-        crate::threads::wait_for_threads(3);
+        crate::threads::wait_for_threads(2);
         let error = limited(|| store.append(&Message::new("t", b"x")).unwrap_err());
         assert_eq!(error.status(), Status::OutOfMemory);
         assert!(error.to_string().contains("smaller segment_size_bytes"), "{error}");
@@ -349,7 +349,7 @@ mod without_address_space {
 
     #[test]
     #[cfg_attr(any(not(target_os = "linux"), cairnlog_portable), ignore = "needs Linux: /proc")]
-    fn a_call_that_cannot_start_its_thread_stores_nothing_and_other_starts_are_repeated() {
+    fn a_call_that_cannot_start_its_thread_stores_nothing_and_the_services_take_turns() {
         if ran_in_own_process() {
             return;
         }
@@ -358,28 +358,23 @@ mod without_address_space {
         options.segment_size_bytes = 64 << 10;
         options.flush_consumer_offset_interval_ms = 1000;
         let store = Store::open(directory.path(), &options).unwrap();
-        crate::threads::wait_for_threads(3);
+        crate::threads::wait_for_threads(2);
         let message = Message::new("t", b"x");
-        let later = message.delay_level(1);
-        let soon = message.delay(Duration::from_millis(1));
+        let soon = Message::new("later", b"x").delay(Duration::from_millis(1));
+        let consumer = store.consumer("g", ConsumerOptions::of_topic("later")).unwrap();
         let offsets = directory.path().join("config/consumerOffset.json");
         let is_saved = || std::fs::read_to_string(&offsets).is_ok_and(|it| it.contains("t@first"));
         limited(|| {
-            let errors = [
-                store.append_async(&message).err(),
-                store.append(&later).err(),
-                store.append(&soon).err(),
-            ];
-            assert_eq!(errors.map(|it| it.map(|it| it.status())), [Some(Status::OutOfMemory); 3]);
+            let error = store.append_async(&message).err();
+            assert_eq!(error.map(|it| it.status()), Some(Status::OutOfMemory));
             assert_eq!(store.max_offset().get(), 0);
             store.append(&message).unwrap();
+            store.append(&soon).unwrap();
             store.commit_offset("first", "t", 0, cairnlog::QueueOffset::new(1)).unwrap();
-            std::thread::sleep(Duration::from_millis(1600));
-            assert!(!is_saved());
+            assert_eq!(consumer.poll(1, LONG).unwrap().len(), 1);
+            store.flush().unwrap();
+            wait_until(is_saved);
         });
-        wait_until(is_saved);
-        let consumer = store.consumer("g", ConsumerOptions::of_topic("later")).unwrap();
-        store.append(&Message { topic: "later", ..soon }).unwrap();
-        assert_eq!(consumer.poll(1, LONG).unwrap().len(), 1);
+        crate::threads::wait_for_threads(2);
     }
 }

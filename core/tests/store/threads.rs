@@ -1,4 +1,5 @@
-//! A store has only the threads that have work. All end with it, even if closing it has failed.
+//! Stores have only the threads that have work. All end with the last store, even if closing it has
+//! failed.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -39,28 +40,44 @@ pub(crate) fn wait_for_threads(wanted: usize) {
 
 #[test]
 #[cfg_attr(any(not(target_os = "linux"), cairnlog_portable), ignore = "needs Linux: /proc")]
-fn a_service_has_a_thread_only_when_it_has_work() {
+fn idle_stores_share_their_threads_and_still_do_their_work() {
     if ran_in_own_process() {
         return;
     }
     let directory = tempfile::tempdir().unwrap();
+    let path = |number: usize| directory.path().join(number.to_string());
     let mut options = patient_options();
-    options.flush_mode = FlushMode::Sync;
+    options.segment_size_bytes = 64 * 1024;
+    options.retention_enable = true;
+    options.flush_thorough_interval_ms = 1000;
     options.flush_consumer_offset_interval_ms = 1000;
-    let store = Store::open(directory.path(), &options).unwrap();
+    let stores: Vec<_> = (0..12).map(|it| Store::open(path(it), &options).unwrap()).collect();
     let message = Message::new("t", b"x");
-    store.append(&message).unwrap();
-    store.commit_offset("saved", "t", 0, QueueOffset::new(1)).unwrap();
-    let offsets = directory.path().join("config/consumerOffset.json");
-    wait_until(|| std::fs::read_to_string(&offsets).is_ok_and(|text| text.contains("t@saved")));
-    wait_for_threads(3);
-    drop(store.append_async(&message).unwrap());
+    for store in &stores {
+        store.append(&message.delay(LONG * 60)).unwrap();
+        store.append(&Message::new("soon", b"x").delay(Duration::from_secs(1))).unwrap();
+        store.append(&message).unwrap();
+        store.commit_offset("saved", "t", 0, QueueOffset::new(1)).unwrap();
+    }
+    for (number, store) in stores.iter().enumerate() {
+        let offsets = path(number).join("config/consumerOffset.json");
+        wait_until(|| std::fs::read_to_string(&offsets).is_ok_and(|it| it.contains("t@saved")));
+        assert!(store.wait_message("soon", 0, QueueOffset::new(0), LONG).unwrap());
+        wait_until(|| store.durable_offset() == store.max_offset());
+    }
+    let mut stores = stores.into_iter();
+    let removed = stores.next().unwrap();
+    std::fs::remove_dir_all(path(0).join("commitlog")).unwrap();
+    wait_until(|| removed.failure().is_some());
+    // The checks of two stores can meet, and then need a third thread.
+    assert!(threads_when(|count| count <= 4).len() <= 4, "{:?}", threads());
+    let last = stores.next().unwrap();
+    drop((removed, stores));
+    wait_for_threads(2);
+    drop(last.append_async(&message).unwrap());
     wait_until(|| threads().contains(&"cairn-complete".to_owned()));
-    store.append(&message.delay(LONG * 60)).unwrap();
-    store.close().unwrap();
+    last.close().unwrap();
     wait_for_threads(0);
-    let _with_stored_work = Store::open(directory.path(), &options).unwrap();
-    wait_until(|| threads().contains(&"cairn-schedule".to_owned()));
 }
 
 /// The tasks of a reader share one thread. It ends after the last wait. A closed reader holds no
@@ -108,8 +125,8 @@ fn no_thread_is_left_behind() {
             let consumer = store.push_consumer("g", topic, push, Arc::new(listener)).unwrap();
             store.append(&Message::new("t", b"x").keys(&["k"]).delay_level(1)).unwrap();
             store.append(&Message::new("t", b"y").keys(&["k"])).unwrap();
-            let running = threads_when(|count| count > 6);
-            assert!(running.len() > 6, "{running:?}");
+            let running = threads_when(|count| count > 5);
+            assert!(running.len() > 5, "{running:?}");
             if gone {
                 std::fs::remove_dir_all(path.join("commitlog")).unwrap();
             }

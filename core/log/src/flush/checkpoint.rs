@@ -7,7 +7,8 @@ use std::time::Duration;
 use crate::checkpoint::CheckpointFile;
 use crate::files::mapped::MappedFileQueue;
 use crate::runtime::error::Result;
-use crate::runtime::periodic::{Period, PeriodicService, Starter};
+use crate::runtime::periodic::Period;
+use crate::runtime::pool::Service;
 use crate::runtime::service::Signal;
 
 /// Starts the service. It updates the checkpoint about `interval` after `signal` was woken.
@@ -19,12 +20,10 @@ pub(crate) fn start_checkpoint_service(
     checkpoint: Arc<CheckpointFile>,
     interval: Duration,
     signal: Arc<Signal>,
-    starter: &Starter,
     save_offsets: impl Fn() -> bool + Send + 'static,
-) -> Result<PeriodicService> {
+) -> Result<Service> {
     let failure = "the checkpoint cannot be written";
-    let period = Period { name: "cairn-notes", signal, interval, failure };
-    PeriodicService::start(period, starter, move |_| {
+    Period { signal, interval, rest_per_work: 0, failure }.start(move || {
         let is_saved = save_offsets();
         checkpoint.save_durable(log.durable().get()).map(|()| !is_saved)
     })

@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::{FlushContext, FlushService};
+use crate::files::mapped::IntervalWait;
 use crate::options::StoreOptions;
 use crate::runtime::error::Result;
-use crate::runtime::service::{ServiceThread, Signal, Wake};
+use crate::runtime::pool::{Needs, Service};
+use crate::runtime::service::{Signal, Wake};
 
 /// Starts the service. It commits at intervals, if there is enough to commit or enough time has
 /// passed. After each commit that wrote something, it wakes the flush service.
@@ -16,25 +18,28 @@ pub(super) fn start_commit_real_time(
     context: Arc<FlushContext>,
     flush: Arc<FlushService>,
     options: &StoreOptions,
-) -> Result<ServiceThread> {
+) -> Result<Service> {
     let interval = Duration::from_millis(options.commit_interval_ms);
     let thorough_interval = Duration::from_millis(options.commit_thorough_interval_ms);
     let least_pages = options.commit_least_pages;
     let panicked = Arc::clone(&context);
     let signal = Arc::<Signal>::default();
-    let own_signal = Arc::clone(&signal);
-    let body = move |_: &Signal| {
-        let mut last_commit = Instant::now();
-        while context.queue.wait_for_interval(&own_signal, interval) != Wake::Stopped {
-            let thorough = last_commit.elapsed() >= thorough_interval;
-            // A failure raises the fence, which reports it to all callers.
-            if context.commit(if thorough { 0 } else { least_pages }).is_ok_and(|moved| moved) {
-                last_commit = Instant::now();
-                flush.wakeup();
-            }
+    let mut wait = IntervalWait::new(&context.queue, &signal, interval);
+    let first = wait.begin();
+    let mut last_commit = Instant::now();
+    let step = move |wake| {
+        if let Some(next) = wait.prolong(wake) {
+            return next;
         }
+        let pages = if last_commit.elapsed() >= thorough_interval { 0 } else { least_pages };
+        // A failure raises the fence, which reports it to all callers.
+        if wake != Wake::Stopped && context.commit(pages).is_ok_and(|moved| moved) {
+            last_commit = Instant::now();
+            flush.wakeup();
+        }
+        wait.begin()
     };
-    ServiceThread::start("cairn-commit", signal, body, move |message| {
+    Service::start(signal, Needs::Nothing, first, step, move |message| {
         panicked.fence.raise_after_panic("CommitRealTimeService", &message);
         panicked.completions.wakeup();
     })

@@ -45,8 +45,9 @@ use crate::options::{FlushMode, StoreOptions};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;
 use crate::runtime::metrics::{Measured, Recorder, RemoteReaders};
+use crate::runtime::pool::Service;
 use crate::runtime::replica_acks::ReplicaAcks;
-use crate::runtime::service::{ServiceThread, Signal};
+use crate::runtime::service::Signal;
 use crate::sys::Moment;
 use crate::sys::sync::Mutex;
 use crate::types::status::Status;
@@ -55,7 +56,7 @@ use crate::types::status::Status;
 #[derive(Debug)]
 pub struct FlushService {
     runs: Arc<FlushRuns>,
-    thread: ServiceThread,
+    service: Service,
     is_woken_by_appends: bool,
 }
 
@@ -63,7 +64,7 @@ impl FlushService {
     /// Call this after an append for which no caller waits.
     pub fn wakeup(&self) {
         if self.is_woken_by_appends {
-            self.thread.wakeup();
+            self.service.wakeup();
         }
     }
 
@@ -95,7 +96,7 @@ impl FlushService {
 pub struct FlushServices {
     pub sync: Arc<FlushService>,
     /// Only in pool mode.
-    pub commit: Option<ServiceThread>,
+    pub commit: Option<Service>,
     pub completions: Arc<Completions>,
     /// Woken each time the durable position has moved.
     pub moved: Arc<Signal>,
@@ -163,7 +164,7 @@ impl FlushServices {
         if let Some(commit) = &self.commit {
             commit.stop_and_join();
         }
-        self.sync.thread.stop_and_join();
+        self.sync.service.stop_and_join();
         self.completions.shutdown();
     }
 }

@@ -17,9 +17,10 @@ use super::tails::{TailPace, WaitingTails};
 use super::zeros::{IDLE_AFTER, ZerosAhead};
 use super::{FlushContext, store_closed};
 use crate::commit_log::FreeSpace;
-use crate::files::mapped::MappedFile;
+use crate::files::mapped::{IntervalWait, MappedFile};
 use crate::runtime::error::Result;
-use crate::runtime::service::{ServiceThread, Signal, Wake, catch_panic};
+use crate::runtime::pool::{Needs, Next, Service};
+use crate::runtime::service::{Signal, Wake, catch_panic};
 use crate::sys::sync::{Mutex, MutexGuard};
 
 /// The longest sync that a caller runs itself if it finds the service idle. Passing a sync to
@@ -84,25 +85,28 @@ impl FlushRuns {
         }
     }
 
-    /// Starts the service's thread. When `serve` returns, the thread syncs the rest of the log.
-    pub(super) fn start_thread(
+    /// Starts the service. When it must end, it syncs the rest of the log in place of a `step`.
+    pub(super) fn start_service(
         self: &Arc<Self>,
-        name: &str,
-        serve: impl FnOnce(&Self, &Signal) + Send + 'static,
-    ) -> Result<ServiceThread> {
+        first: Next,
+        mut step: impl FnMut(&Self, Wake) -> Next + Send + 'static,
+    ) -> Result<Service> {
         let runs = Arc::clone(self);
         let panicked = Arc::clone(self);
-        let body = move |signal: &Signal| {
-            serve(&runs, signal);
+        let step = move |wake| {
+            if wake != Wake::Stopped {
+                return step(&runs, wake);
+            }
             runs.run_last();
+            Next::Wait(None)
         };
         let on_panic = move |message: String| panicked.after_panic(&message);
-        ServiceThread::start(name, Arc::clone(&self.signal), body, on_panic)
+        Service::start(Arc::clone(&self.signal), Needs::Nothing, first, step, on_panic)
     }
 
-    /// Lets the service's thread wait for a caller, or until a timed sync may be due.
-    pub(super) fn wait_for_interval(&self, interval: Duration) -> Wake {
-        self.context.queue.wait_for_interval(&self.signal, interval)
+    /// The wait of the service for a caller, or until a timed sync may be due.
+    pub(super) fn interval_wait(&self, interval: Duration) -> IntervalWait {
+        IntervalWait::new(&self.context.queue, &self.signal, interval)
     }
 
     pub(super) fn set_free_space(&self, free_space: Arc<dyn FreeSpace>) {

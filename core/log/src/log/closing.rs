@@ -9,8 +9,7 @@ use crate::commit_log::next_offsets::NextOffsets;
 use crate::commit_log::walk_files::WalkStart;
 use crate::files::lock::{AbortMarker, StoreLock};
 use crate::runtime::error::{Error, Result};
-use crate::runtime::periodic::PeriodicService;
-use crate::runtime::service::ServiceThread;
+use crate::runtime::pool::Service;
 use crate::types::status::Status;
 
 /// The parts that only closing uses, and its outcome.
@@ -20,9 +19,9 @@ pub(super) struct Ending {
     /// `None` if the file `abort` stays after a clean shutdown.
     pub(super) abort: Option<AbortMarker>,
     /// `None` with consume queues, whose own service updates the checkpoint.
-    pub(super) checkpoint_service: Option<PeriodicService>,
+    pub(super) checkpoint_service: Option<Service>,
     /// Only in a log without the engine that is freed behind its names.
-    pub(super) cleaner: Option<ServiceThread>,
+    pub(super) cleaner: Option<Service>,
     pub(super) outcome: Option<Result<()>>,
 }
 
@@ -81,7 +80,7 @@ impl Log {
         appender.closed.store(true, Ordering::Release);
         dependents.stop_appending();
         appender.commit_log.close();
-        ending.cleaner.take().inspect(ServiceThread::stop_and_join);
+        ending.cleaner.take().inspect(Service::stop_and_join);
         self.remover.wait_until_idle();
         dependents.stop_removing();
         self.checkpoint.set_clock(appender.clock_steps.close());

@@ -70,7 +70,6 @@ impl Log {
                 Arc::clone(checkpoint),
                 Duration::from_millis(options.flush_consume_queue_interval_ms),
                 Arc::clone(&appender.flush.moved),
-                &recovered.starter,
                 save_offsets,
             )?);
             if has_queues(log.disk(), path) {

@@ -301,7 +301,6 @@ fn recover<D: DerivedFiles>(
         clock_steps,
         fence: Arc::new(Fence::shown_in(&metrics)),
         metrics,
-        starter: Arc::default(),
         space,
     };
     recovered.say_opened();

@@ -18,7 +18,6 @@ use crate::options::{FlushMode, Role, StoreOptions};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;
 use crate::runtime::metrics::Recorder;
-use crate::runtime::periodic::Starter;
 use crate::runtime::progress::Reporter;
 use crate::runtime::replica_acks::ReplicaAcks;
 use crate::sys::disk::{Disk, HeldDisk};
@@ -77,7 +76,6 @@ pub struct Recovered {
     pub clock_steps: Arc<ClockSteps>,
     pub fence: Arc<Fence>,
     pub metrics: Arc<Recorder>,
-    pub starter: Arc<Starter>,
     pub space: Arc<SpaceAccount>,
 }
 
@@ -122,7 +120,6 @@ impl Recovered {
         let settings = AllocateSettings {
             paths: paths.clone(),
             write_limit: Arc::clone(&self.checkpoint) as _,
-            starter: Arc::clone(&self.starter),
             spare_work: Arc::clone(block_index) as _,
             space: Arc::clone(&self.space),
             reserve_ahead_bytes: options.reserve_ahead_bytes,

@@ -1,4 +1,4 @@
-//! The thread that frees a log without the engine behind its names. With the engine, retention does
+//! The service that frees a log without the engine behind its names. With the engine, retention does
 //! that.
 
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use crate::files::mapped::MappedFile;
 use crate::followers::{CATCH_UP_OR_DELETE, Followed, followed_before};
 use crate::runtime::error::Result;
 use crate::runtime::periodic::PAUSE_AFTER_ERROR;
-use crate::runtime::service::{ServiceThread, Signal};
+use crate::runtime::pool::{Needs, Next, Service};
 use crate::types::status::Status;
 
 impl Remover {
@@ -33,27 +33,25 @@ impl Remover {
         })
     }
 
-    /// The thread looks at once, at each interval, and when an append needs room.
-    pub(crate) fn start_freeing(self: &Arc<Self>) -> Result<ServiceThread> {
+    /// The service looks at once, at each interval, and when an append needs room.
+    pub(crate) fn start_freeing(self: &Arc<Self>) -> Result<Service> {
         let remover = Arc::clone(self);
+        let signal = Arc::clone(&self.appender.space.cleaner);
         let interval = Duration::from_millis(self.appender.options.clean_resource_interval_ms);
-        let body = move |signal: &Signal| {
-            while !signal.is_stopped() {
-                if let Err(error) = remover.remove_while(&|it| remover.is_behind_followers(it))
-                    && ![Status::StoreClosed, Status::Fenced].contains(&error.status())
-                {
-                    tracing::error!(%error, "old files cannot be removed");
-                    signal.rest(PAUSE_AFTER_ERROR);
-                }
-                signal.wait(Some(interval));
+        let mut rests = false;
+        let step = move |_| {
+            if !remover.appender.space.cleaner.is_stopped()
+                && !std::mem::take(&mut rests)
+                && let Err(error) = remover.remove_while(&|it| remover.is_behind_followers(it))
+                && ![Status::StoreClosed, Status::Fenced].contains(&error.status())
+            {
+                tracing::error!(%error, "old files cannot be removed");
+                rests = true;
+                return Next::Rest(PAUSE_AFTER_ERROR);
             }
+            Next::Wait(Some(interval))
         };
-        let on_panic = |message: String| tracing::error!(message, "cairn-clean panicked");
-        ServiceThread::start(
-            "cairn-clean",
-            Arc::clone(&self.appender.space.cleaner),
-            body,
-            on_panic,
-        )
+        let on_panic = |message: String| tracing::error!(message, "retention panicked");
+        Service::start(signal, Needs::OtherServices, Next::Rest(Duration::ZERO), step, on_panic)
     }
 }

@@ -5,6 +5,7 @@ pub mod fence;
 pub mod metrics;
 pub mod paths;
 pub mod periodic;
+pub mod pool;
 pub mod progress;
 pub mod replica_acks;
 pub mod running_time;

@@ -1,8 +1,10 @@
-//! Threads of the store. Each has one mutex with a condition variable, so that no wakeup is lost.
+//! The signals of services, and the threads of those that keep one. Each signal has one mutex with
+//! a condition variable, so that no wakeup is lost.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use crate::runtime::error::{Error, Result};
@@ -27,6 +29,17 @@ pub enum Wake {
 struct SignalState {
     notified: bool,
     stopped: bool,
+    /// Of a service that waits without a thread, and whether a wakeup ends its wait.
+    waker: Option<(Waker, bool)>,
+}
+
+impl SignalState {
+    fn poll(&mut self, takes_wakeups: bool) -> Option<Wake> {
+        if takes_wakeups && std::mem::take(&mut self.notified) {
+            return Some(Wake::Notified);
+        }
+        self.stopped.then_some(Wake::Stopped)
+    }
 }
 
 /// The service waits on this, and other threads wake it. Wakeups while the service works count as
@@ -44,18 +57,37 @@ impl Signal {
         if !state.notified {
             state.notified = true;
             self.changed.notify_one();
+            let waker = state.waker.take_if(|(_, takes_wakeups)| *takes_wakeups);
+            drop(state);
+            if let Some((waker, _)) = waker {
+                waker.wake();
+            }
         }
     }
 
     /// Tells the service to end.
     pub fn stop(&self) {
-        self.state.lock().stopped = true;
+        let mut state = self.state.lock();
+        state.stopped = true;
+        let waker = state.waker.take();
+        drop(state);
         self.changed.notify_one();
+        if let Some((waker, _)) = waker {
+            waker.wake();
+        }
     }
 
-    /// Whether a wakeup has come that no wait has taken.
-    pub(crate) fn is_woken(&self) -> bool {
-        self.state.lock().notified
+    /// Ends a wait, or without `takes_wakeups` a rest, if the signal has a reason for that.
+    pub(crate) fn poll(&self, takes_wakeups: bool) -> Option<Wake> {
+        self.state.lock().poll(takes_wakeups)
+    }
+
+    /// Calls a waker once, when [`Signal::poll`] has a reason. False if it has one already.
+    pub(crate) fn register(&self, takes_wakeups: bool, waker: &Waker) -> bool {
+        let mut state = self.state.lock();
+        let waits = !(state.stopped || takes_wakeups && state.notified);
+        state.waker = waits.then(|| (waker.clone(), takes_wakeups));
+        waits
     }
 
     /// Whether the service must end.
@@ -76,23 +108,14 @@ impl Signal {
         let deadline = limit.map(|limit| Instant::now() + limit);
         let mut state = self.state.lock();
         loop {
-            if state.notified {
-                state.notified = false;
-                return Wake::Notified;
-            }
-            if state.stopped {
-                return Wake::Stopped;
+            if let Some(wake) = state.poll(true) {
+                return wake;
             }
             match deadline {
                 None => self.changed.wait(&mut state),
                 Some(deadline) => {
                     if self.changed.wait_until(&mut state, deadline).timed_out() {
-                        let notified = std::mem::take(&mut state.notified);
-                        return match (notified, state.stopped) {
-                            (true, _) => Wake::Notified,
-                            (false, true) => Wake::Stopped,
-                            (false, false) => Wake::TimedOut,
-                        };
+                        return state.poll(true).unwrap_or(Wake::TimedOut);
                     }
                 }
             }
@@ -100,7 +123,19 @@ impl Signal {
     }
 }
 
-/// The thread of a service.
+/// Starts a thread that takes none of the program's signals.
+pub(crate) fn spawn(
+    thread: Builder,
+    name: &str,
+    run: Box<dyn FnOnce() + Send>,
+) -> Result<JoinHandle<()>> {
+    without_signals(|| thread.name(name.to_owned()).spawn(run)).map_err(|source| {
+        Error::io(format!("cannot start the thread {name}"), source)
+            .with_status(Status::OutOfMemory)
+    })
+}
+
+/// The thread of a service that waits for a socket, or calls the program. Others use the pool.
 #[derive(Debug)]
 pub struct ServiceThread {
     signal: Arc<Signal>,
@@ -143,11 +178,7 @@ impl ServiceThread {
         signal: Arc<Signal>,
         run: Box<dyn FnOnce() + Send>,
     ) -> Result<Self> {
-        let thread = thread.name(name.to_owned());
-        let thread = without_signals(|| thread.spawn(run)).map_err(|source| {
-            Error::io(format!("cannot start the thread {name}"), source)
-                .with_status(Status::OutOfMemory)
-        })?;
+        let thread = spawn(thread, name, run)?;
         let id = thread.thread().id();
         let thread = Mutex::new(Some(thread));
         Ok(Self { signal, id, thread, origin: Origin::here() })
@@ -254,11 +285,6 @@ impl OnDemandThread {
     /// The signal for which the thread waits.
     pub fn signal(&self) -> &Signal {
         &self.signal
-    }
-
-    /// Whether the thread was woken, and could not be started.
-    pub fn is_missing(&self) -> bool {
-        !self.is_started() && self.signal.is_woken()
     }
 
     /// Whether the thread was started.

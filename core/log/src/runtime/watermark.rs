@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Instant;
 
-use crate::runtime::service::catch_panic;
+use crate::runtime::service::{Signal, catch_panic};
 use crate::sys::Origin;
 use crate::sys::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering, fence};
 use crate::sys::sync::{Condvar, Mutex};
@@ -15,12 +15,11 @@ use crate::sys::sync::{Condvar, Mutex};
 #[derive(Debug, Default)]
 pub struct Watermark {
     value: AtomicU64,
-    /// The number of waiting threads and registered wakers.
+    /// The number of waiting threads and registered wakers, and a dispatcher that sleeps.
     waiters: AtomicUsize,
     closed: AtomicBool,
     registered: Mutex<Registered>,
     moved: Condvar,
-    moved_for_dispatcher: Condvar,
 }
 
 /// The registered wakers, and the reader that dispatches. Each waker has the position that must be
@@ -30,9 +29,8 @@ struct Registered {
     next_number: u64,
     wakers: BTreeMap<u64, (u64, Waker)>,
     reader: DispatchingReader,
-    /// Whether the dispatcher thread has checked the position, and was not woken since.
-    #[cfg(any(test, feature = "test-hooks"))]
-    dispatcher_sleeps: bool,
+    /// The signal of the dispatcher, if it has checked the position and was not woken since.
+    dispatcher: Option<Arc<Signal>>,
 }
 
 /// The state of the reader that dispatches in place of the dispatcher thread.
@@ -171,15 +169,12 @@ impl Watermark {
         if registered.reader == DispatchingReader::Waits {
             registered.reader = DispatchingReader::Called;
         }
-        #[cfg(any(test, feature = "test-hooks"))]
-        if wakes_dispatcher {
-            registered.dispatcher_sleeps = false;
-        }
+        let dispatcher = registered.dispatcher.take_if(|_| wakes_dispatcher);
         drop(registered);
-        self.waiters.fetch_sub(woken.len(), Ordering::Relaxed);
+        self.waiters.fetch_sub(woken.len() + usize::from(dispatcher.is_some()), Ordering::Relaxed);
         self.moved.notify_all();
-        if wakes_dispatcher {
-            self.moved_for_dispatcher.notify_all();
+        if let Some(dispatcher) = dispatcher {
+            dispatcher.wakeup();
         }
         Woken(woken)
     }
@@ -214,7 +209,7 @@ impl Watermark {
     /// Whether the dispatcher thread sleeps, so that it sees a move only if that wakes it.
     #[cfg(any(test, feature = "test-hooks"))]
     fn has_sleeping_dispatcher(&self) -> bool {
-        self.registered.lock().dispatcher_sleeps
+        self.registered.lock().dispatcher.is_some()
     }
 
     /// Wakes all waiting threads, so that each checks again whether to give up.
@@ -244,31 +239,23 @@ impl Watermark {
         deadline: Option<Instant>,
         give_up: impl Fn() -> bool,
     ) -> bool {
-        self.wait(&self.moved, position, deadline, give_up, |_, _| {})
+        self.wait(position, deadline, give_up, |_, _| {})
     }
 
-    /// Waits until this position exceeds `done`, and returns it. This is for the dispatcher thread,
-    /// which is not woken while a reader waits that dispatches in its place.
-    ///
-    /// `None` if `ends` returns true or the watermark is closed, and everything until then is done.
-    pub fn next_for_dispatcher(&self, done: &Self, ends: impl Fn() -> bool) -> Option<u64> {
-        loop {
-            // This is read first. Otherwise the last move before the end could be missed.
-            let ended = self.is_closed() || ends();
-            let position = done.get();
-            let limit = self.get();
-            if position < limit {
-                return Some(limit);
-            }
-            if ended {
-                return None;
-            }
-            #[cfg(any(test, feature = "test-hooks"))]
-            let mark = |registered: &mut Registered, waits| registered.dispatcher_sleeps = waits;
-            #[cfg(not(any(test, feature = "test-hooks")))]
-            let mark = |_: &mut Registered, _| {};
-            self.wait(&self.moved_for_dispatcher, position, None, &ends, mark);
+    /// Wakes the dispatcher once, at the next move or interrupt. A move does not wake it while a
+    /// reader waits that dispatches in its place. False if the position exceeds `done` already.
+    pub fn register_dispatcher(&self, done: u64, signal: &Arc<Signal>) -> bool {
+        let mut registered = self.registered.lock();
+        if registered.dispatcher.take().is_none() {
+            self.waiters.fetch_add(1, Ordering::Relaxed);
         }
+        fence(Ordering::SeqCst);
+        if self.get() > done {
+            self.waiters.fetch_sub(1, Ordering::Relaxed);
+            return false;
+        }
+        registered.dispatcher = Some(Arc::clone(signal));
+        true
     }
 
     /// Like [`Watermark::wait_past_unless`], for a reader that dispatches in place of the
@@ -280,17 +267,16 @@ impl Watermark {
         deadline: Option<Instant>,
         give_up: impl Fn() -> bool,
     ) -> bool {
-        self.wait(&self.moved, position, deadline, give_up, |registered, waits| {
+        self.wait(position, deadline, give_up, |registered, waits| {
             registered.reader =
                 if waits { DispatchingReader::Waits } else { DispatchingReader::Absent };
         })
     }
 
-    /// Waits on the condition variable `condvar`. Calls `mark` under the lock, with true before the
-    /// thread sleeps and with false after it has woken.
+    /// Calls `mark` under the lock, with true before the thread sleeps and with false after it has
+    /// woken.
     fn wait(
         &self,
-        condvar: &Condvar,
         position: u64,
         deadline: Option<Instant>,
         give_up: impl Fn() -> bool,
@@ -307,10 +293,10 @@ impl Watermark {
             mark(&mut guard, true);
             in_time = match deadline {
                 None => {
-                    condvar.wait(&mut guard);
+                    self.moved.wait(&mut guard);
                     true
                 }
-                Some(deadline) => !condvar.wait_until(&mut guard, deadline).timed_out(),
+                Some(deadline) => !self.moved.wait_until(&mut guard, deadline).timed_out(),
             };
             mark(&mut guard, false);
         }
@@ -368,8 +354,8 @@ impl ReadOnlyWatermark {
         self.0.wait_past_unless(position, deadline, give_up)
     }
 
-    pub fn next_for_dispatcher(&self, done: &Watermark, ends: impl Fn() -> bool) -> Option<u64> {
-        self.0.next_for_dispatcher(done, ends)
+    pub fn register_dispatcher(&self, done: u64, signal: &Arc<Signal>) -> bool {
+        self.0.register_dispatcher(done, signal)
     }
 
     pub fn wait_as_dispatching_reader(
@@ -424,27 +410,22 @@ mod tests {
     #[test]
     fn a_dispatching_reader_is_woken_alone_once() {
         let mark = Watermark::default();
-        let done = Watermark::default();
-        std::thread::scope(|scope| {
-            let dispatcher = scope.spawn(|| mark.next_for_dispatcher(&done, || false));
-            while !mark.has_sleeping_dispatcher() {
-                std::thread::yield_now();
-            }
-            // The reader is slow and never runs.
-            mark.registered.lock().reader = DispatchingReader::Waits;
-            mark.waiters.fetch_add(1, Ordering::Relaxed);
-            mark.advance(1);
-            assert_eq!(mark.registered.lock().reader, DispatchingReader::Called);
-            std::thread::sleep(Duration::from_millis(50));
-            assert!(!dispatcher.is_finished(), "both were woken");
-            mark.advance(2);
-            assert_eq!(dispatcher.join().unwrap(), Some(2));
-            mark.registered.lock().reader = DispatchingReader::Waits;
-            done.advance(2);
-            let closed = scope.spawn(|| mark.next_for_dispatcher(&done, || false));
-            mark.close();
-            assert_eq!(closed.join().unwrap(), None);
-        });
+        let dispatcher = Arc::<Signal>::default();
+        assert!(mark.register_dispatcher(0, &dispatcher));
+        // The reader is slow and never runs.
+        mark.registered.lock().reader = DispatchingReader::Waits;
+        mark.waiters.fetch_add(1, Ordering::Relaxed);
+        mark.advance(1);
+        assert_eq!(mark.registered.lock().reader, DispatchingReader::Called);
+        assert!(dispatcher.poll(true).is_none(), "both were woken");
+        mark.advance(2);
+        assert!(dispatcher.poll(true).is_some());
+        assert!(!mark.register_dispatcher(1, &dispatcher));
+        assert_eq!(mark.waiters(), 1);
+        mark.registered.lock().reader = DispatchingReader::Waits;
+        assert!(mark.register_dispatcher(2, &dispatcher));
+        mark.interrupt();
+        assert!(dispatcher.poll(true).is_some());
     }
 
     #[test]

@@ -54,6 +54,25 @@ fn only_a_blocking_call_without_a_timeout_syncs_on_its_own_thread() {
 }
 
 #[test]
+fn disks_that_hang_stop_no_other_store() {
+    let scenes = [FlushMode::Async, FlushMode::Sync, FlushMode::Async].map(Scene::new);
+    let logs = scenes.each_ref().map(|scene| scene.open().unwrap());
+    logs.iter().for_each(|log| flush_each(log, 1));
+    let gates = scenes.each_ref().map(|it| it.disk.hold(Call::SyncData, "commitlog", Hits::First));
+    let message = Message::new("t", b"x");
+    let begin = |log: &Log| (log.append_async(&message).unwrap(), log.begin_flush().unwrap());
+    let pending = logs.each_ref().map(begin);
+    gates.iter().for_each(|gate| gate.wait_for_call());
+    let scene = Scene::new(FlushMode::Async);
+    let other = scene.open().unwrap();
+    fill(&other, 1, 100);
+    other.wait_durable(other.max_offset(), PATIENCE).unwrap();
+    other.close().unwrap();
+    gates.iter().for_each(|gate| gate.open());
+    pending.into_iter().for_each(|(_, flush)| flush.wait().unwrap());
+}
+
+#[test]
 fn a_flush_waits_for_the_timed_sync_and_gets_its_failure() {
     let mut scene = with_large_files();
     scene.options.flush_interval_ms = 1;

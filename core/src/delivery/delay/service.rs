@@ -1,26 +1,25 @@
 //! `ScheduleMessageService`: delivers the scheduled jobs of an open store when they are due.
 //!
-//! The first job starts the service's thread. The thread sleeps until the next job is due, another
-//! one is dispatched, or an export has to be written.
+//! It sleeps until the next job is due, another one is dispatched, or an export has to be written.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use super::query::{DelayQuery, DelayedList};
 use super::timer::{self, Timer};
 use super::{LiveBytes, ScheduleCounts, Scheduled};
 use crate::jobs::Jobs;
 use crate::runtime::error::Result;
-use crate::runtime::periodic::StartsLater;
-use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake};
+use crate::runtime::pool::{Needs, Next, Service};
+use crate::runtime::service::{Signal, Wake};
 use crate::state::DelayOffsets;
 use crate::types::names::retry_topics;
-use crate::writer::{Schedule, Writer};
+use crate::writer::Writer;
 
 /// The longest sleep while a job waits, because the clock may be set in the meantime.
 const MAX_SLEEP: Duration = Duration::from_secs(30);
-/// After a job was dispatched, the thread waits this long for more of them.
+/// After a job was dispatched, the service waits this long for more of them.
 const GATHER: Duration = Duration::from_millis(5);
 
 #[derive(Debug)]
@@ -30,18 +29,21 @@ pub(crate) struct ScheduleMessageService {
     timer: Timer,
     /// False in a slave, and without `schedule_enable`.
     delivers: AtomicBool,
-    pub(crate) thread: OnDemandThread,
+    signal: Arc<Signal>,
+    /// `None` if it was shut down before it has started.
+    service: OnceLock<Option<Service>>,
 }
 
 impl ScheduleMessageService {
-    /// Makes the service. Its thread starts later.
+    /// Makes the service. It starts later.
     pub(crate) fn new(writer: &Arc<Writer>, jobs: &Arc<Jobs>) -> Self {
         Self {
             writer: Arc::clone(writer),
             jobs: Arc::clone(jobs),
             timer: Timer::default(),
             delivers: AtomicBool::new(false),
-            thread: OnDemandThread::default(),
+            signal: Arc::default(),
+            service: OnceLock::new(),
         }
     }
 
@@ -67,35 +69,51 @@ impl ScheduleMessageService {
         self.delivers.load(Ordering::Acquire)
     }
 
-    /// Starts the thread if jobs wait already. Otherwise the append of the first job starts it.
+    /// Starts the service, unless it runs or was shut down.
     pub(crate) fn start(self: &Arc<Self>) {
-        self.writer.schedule.get_or_init(|| Arc::downgrade(self) as _);
+        self.service.get_or_init(|| {
+            let failed = |error: &_| tracing::error!(%error, "delayed messages are not delivered");
+            self.start_service().inspect_err(failed).ok()
+        });
         let all = DelayQuery { limit: 0, ..DelayQuery::default() };
         if !self.list(&all).is_ok_and(|all| all.count == 0) {
             self.notice();
         }
     }
 
-    /// Wakes the thread, or starts it, because new jobs were dispatched.
-    pub(crate) fn notice(self: &Arc<Self>) {
-        if let Err(error) = self.thread.wakeup(|signal| self.spawn(signal)) {
-            // The starter tries again.
-            tracing::error!(%error, "delayed messages cannot be delivered");
-        }
+    /// Wakes the service, because new jobs were dispatched.
+    pub(crate) fn notice(&self) {
+        self.signal.wakeup();
     }
 
-    fn spawn(self: &Arc<Self>, signal: Arc<Signal>) -> Result<ServiceThread> {
-        let service = Arc::clone(self);
+    fn start_service(self: &Arc<Self>) -> Result<Service> {
+        let service = Arc::downgrade(self);
         let fence = Arc::clone(&self.writer.fence);
-        let body = move |signal: &Signal| service.serve(signal);
-        ServiceThread::start("cairn-schedule", signal, body, move |text| {
+        // The jobs that wait at the opening are looked at without a rest.
+        let mut gathers = false;
+        let step = move |wake| {
+            let Some(service) = service.upgrade().filter(|it| !it.signal.is_stopped()) else {
+                return Next::Wait(None);
+            };
+            if wake == Wake::Notified && gathers {
+                return Next::Rest(GATHER);
+            }
+            let sleep = service.round();
+            // While jobs are due, a rest after each batch would limit the rate of their delivery.
+            gathers = sleep != Some(Duration::ZERO);
+            Next::Wait(sleep.map(|sleep| sleep.min(MAX_SLEEP)))
+        };
+        let signal = Arc::clone(&self.signal);
+        Service::start(signal, Needs::OtherServices, Next::Wait(None), step, move |text| {
             fence.raise_after_panic("ScheduleMessageService", &text);
         })
     }
 
-    /// Ends the thread. A delivery that has begun is completed.
+    /// Ends the service. A delivery that has begun is completed.
     pub(crate) fn shutdown(&self) {
-        self.thread.stop_and_join();
+        if let Some(service) = self.service.get_or_init(|| None) {
+            service.stop_and_join();
+        }
         self.timer.drop_exports();
     }
 
@@ -106,19 +124,6 @@ impl ScheduleMessageService {
 
     pub(crate) fn counts(&self) -> ScheduleCounts {
         self.timer.counts()
-    }
-
-    fn serve(&self, signal: &Signal) {
-        loop {
-            let sleep = self.round();
-            // While jobs are due, a rest after each batch would limit the rate of their delivery.
-            let gather = if sleep == Some(Duration::ZERO) { Duration::ZERO } else { GATHER };
-            match signal.wait(sleep.map(|sleep| sleep.min(MAX_SLEEP))) {
-                Wake::Stopped => return,
-                Wake::Notified if signal.rest(gather) => return,
-                Wake::Notified | Wake::TimedOut => {}
-            }
-        }
     }
 
     /// Delivers the jobs that are due, and writes exports if it is time for that. Returns how long
@@ -155,22 +160,6 @@ impl ScheduleMessageService {
             Ok(self.list(&DelayQuery { topic: Some(topic), key: None, limit: 0 })?.count)
         };
         retry_topics(group).iter().map(count).sum()
-    }
-}
-
-impl Schedule for ScheduleMessageService {
-    fn start_thread(self: Arc<Self>) -> Result<()> {
-        self.thread.start(|signal| self.spawn(signal))
-    }
-}
-
-impl StartsLater for ScheduleMessageService {
-    fn start_if_due(self: Arc<Self>, _last_look: Instant) -> bool {
-        let is_missing = self.thread.is_missing();
-        if is_missing {
-            self.notice();
-        }
-        is_missing
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cairnlog_log::internals::CheckpointFile;
 
@@ -13,7 +13,8 @@ use crate::indexes::consume_queue::ConsumeQueues;
 use crate::indexes::index::Index;
 use crate::jobs::Jobs;
 use crate::runtime::error::Result;
-use crate::runtime::periodic::{Period, PeriodicService, Starter};
+use crate::runtime::periodic::Period;
+use crate::runtime::pool::Service;
 use crate::runtime::service::Signal;
 use crate::sys::sync::Mutex;
 
@@ -153,14 +154,10 @@ pub(crate) fn start_flush_consume_queue(
     flusher: Arc<QueueFlusher>,
     interval: Duration,
     signal: Arc<Signal>,
-    starter: &Starter,
-) -> Result<PeriodicService> {
+) -> Result<Service> {
     let failure = "consume queues cannot be made durable";
-    let period = Period { name: "cairn-flush-cq", signal, interval, failure };
-    PeriodicService::start(period, starter, move |signal| {
-        let begin = Instant::now();
-        let outcome = flusher.flush().and_then(|()| flusher.save_jobs());
-        signal.rest((begin.elapsed() * REST_PER_WORK).saturating_sub(interval));
-        outcome.map(|again| again || flusher.is_behind())
+    Period { signal, interval, rest_per_work: REST_PER_WORK, failure }.start(move || {
+        flusher.flush()?;
+        Ok(flusher.save_jobs()? || flusher.is_behind())
     })
 }

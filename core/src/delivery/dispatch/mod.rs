@@ -24,7 +24,7 @@ pub(crate) use index_start::{first_without_keys, index_start, lost_keys};
 pub(crate) use read_ahead::{index_keys, index_keys_in};
 pub(crate) use waiting::WaitingReader;
 
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering, fence};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -38,7 +38,8 @@ use crate::options::delay_levels::DueTimes;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;
 use crate::runtime::metrics::{Dispatched, Measured, Recorder};
-use crate::runtime::service::{ServiceThread, Signal, Wake};
+use crate::runtime::pool::{Needs, Next, Service};
+use crate::runtime::service::{Signal, Wake};
 use crate::runtime::watermark::{ReadOnlyWatermark, Watermark, Woken};
 use crate::sys::sync::{Mutex, MutexGuard};
 use crate::sys::{Origin, wall_time};
@@ -118,8 +119,9 @@ pub(crate) struct Dispatcher {
     reader_dispatches: AtomicBool,
     /// Whether a caller that did not wait has dispatched since the thread last rested.
     read_lately: AtomicBool,
-    /// Ends a rest of the thread.
     signal: Arc<Signal>,
+    /// Whether the service gathers appends, so that they do not wake it.
+    is_resting: AtomicBool,
     /// How often waiting callers were asked to check whether to give up.
     interrupts: AtomicU64,
     stopping: AtomicBool,
@@ -144,6 +146,7 @@ impl Dispatcher {
             reader_dispatches: AtomicBool::new(false),
             read_lately: AtomicBool::new(false),
             signal: Arc::default(),
+            is_resting: AtomicBool::new(false),
             interrupts: AtomicU64::new(0),
             stopping: AtomicBool::new(false),
         }
@@ -288,28 +291,51 @@ impl Dispatcher {
         }
     }
 
-    fn serve(&self, signal: &Signal) {
-        let next = || self.limit().next_for_dispatcher(&self.dispatched, || self.is_stopping());
-        while let Some(limit) = next() {
-            // This comes before the dispatch, which wakes the readers of these records. They soon
-            // wait again.
-            let awaited = self.has_waiting_readers();
-            match self.dispatch_to(limit) {
-                Ok(()) => self.parts.flush.wakeup(),
-                Err(error) => {
-                    if self.is_stopping() {
-                        return;
-                    }
-                    let position = self.dispatched.get();
-                    tracing::error!(%error, position, "the queues cannot be written");
-                    self.report_failure();
-                    signal.rest(RETRY_AFTER);
-                }
+    /// A step of the service: dispatches what has come.
+    fn step(&self) -> Next {
+        self.is_resting.store(false, Ordering::Relaxed);
+        let limit = self.limit().get();
+        if self.dispatched.get() >= limit {
+            return self.wait_for_records();
+        }
+        // This comes before the dispatch, which wakes the readers of these records. They soon wait
+        // again.
+        let awaited = self.has_waiting_readers();
+        if let Err(error) = self.dispatch_to(limit) {
+            if !self.is_stopping() {
+                let position = self.dispatched.get();
+                tracing::error!(%error, position, "the queues cannot be written");
+                self.report_failure();
             }
-            if !awaited && !self.has_waiting_readers() {
-                let is_read = self.read_lately.swap(false, Ordering::Relaxed);
-                signal.wait(Some(if is_read { GATHER_FOR_READERS } else { GATHER }));
-            }
+            return Next::Rest(RETRY_AFTER);
+        }
+        self.parts.flush.wakeup();
+        if awaited || !self.begin_rest() {
+            return self.wait_for_records();
+        }
+        let is_read = self.read_lately.swap(false, Ordering::Relaxed);
+        Next::Wait(Some(if is_read { GATHER_FOR_READERS } else { GATHER }))
+    }
+
+    fn wait_for_records(&self) -> Next {
+        let sleeps = self.limit().register_dispatcher(self.dispatched.get(), &self.signal);
+        Next::Wait((!sleeps).then_some(Duration::ZERO))
+    }
+
+    /// False if a reader waits. A reader that comes later sees the rest, and can end it.
+    fn begin_rest(&self) -> bool {
+        self.is_resting.store(true, Ordering::Relaxed);
+        fence(Ordering::SeqCst);
+        let rests = !self.has_waiting_readers();
+        self.is_resting.store(rests, Ordering::Relaxed);
+        rests
+    }
+
+    /// Call this after a reader was counted as waiting.
+    fn end_rest(&self) {
+        fence(Ordering::SeqCst);
+        if self.is_resting.load(Ordering::Relaxed) {
+            self.signal.wakeup();
         }
     }
 }
@@ -319,37 +345,36 @@ fn block(cause: &Error) -> Error {
     Error::new(Status::DispatchBlocked, format!("new messages do not get to the queues ({cause})"))
 }
 
-/// The dispatcher thread, named after RocketMQ's.
+/// The service that dispatches, named after RocketMQ's.
 #[derive(Debug)]
 pub(crate) struct ReputMessageService {
     dispatcher: Arc<Dispatcher>,
-    thread: ServiceThread,
+    service: Service,
     origin: Origin,
 }
 
 impl ReputMessageService {
-    /// Starts the thread. With `is_manual`, it dispatches only when it is stopped.
+    /// Starts the service. With `is_manual`, it dispatches only when it is stopped.
     pub(crate) fn start(dispatcher: Arc<Dispatcher>, is_manual: bool) -> Result<Self> {
         let shared = Arc::clone(&dispatcher);
         let fence = Arc::clone(&dispatcher.parts.fence);
-        let body = move |signal: &Signal| {
-            while is_manual && signal.wait(None) != Wake::Stopped {}
-            shared.serve(signal);
+        let step = move |wake| {
+            if is_manual && wake != Wake::Stopped { Next::Wait(None) } else { shared.step() }
         };
-        let name = "cairn-reput";
+        let first = if is_manual { Next::Wait(None) } else { dispatcher.wait_for_records() };
         let signal = Arc::clone(&dispatcher.signal);
-        let thread = ServiceThread::start(name, signal, body, move |message| {
+        let service = Service::start(signal, Needs::Nothing, first, step, move |message| {
             fence.raise_after_panic("ReputMessageService", &message);
         })?;
-        Ok(Self { dispatcher, thread, origin: Origin::here() })
+        Ok(Self { dispatcher, service, origin: Origin::here() })
     }
 
-    /// Dispatches the remaining records if possible, and ends the thread. After that, waiting
+    /// Dispatches the remaining records if possible, and ends the service. After that, waiting
     /// readers do not dispatch, either.
     pub(crate) fn stop(&self) {
         self.dispatcher.stopping.store(true, Ordering::Release);
         self.dispatcher.limit().interrupt();
-        self.thread.stop_and_join();
+        self.service.stop_and_join();
         // Waits for a reader that may still be dispatching a round.
         drop(self.dispatcher.work.lock());
     }
@@ -367,7 +392,7 @@ impl ReputMessageService {
 
 impl Drop for ReputMessageService {
     fn drop(&mut self) {
-        // In a forked child, the thread belongs to the parent.
+        // In a forked child, the service belongs to the parent.
         if !self.origin.is_parent() {
             self.stop();
         }

@@ -38,7 +38,7 @@ impl Drop for DispatchingReader<'_> {
         }
         if dispatcher.waiting_readers.load(Ordering::Relaxed) > 1 {
             // The thread may still rest since a time when no caller waited.
-            dispatcher.signal.wakeup();
+            dispatcher.end_rest();
         }
     }
 }
@@ -48,7 +48,7 @@ impl Dispatcher {
     /// that could dispatch.
     pub(crate) fn count_waiting_task(self: &Arc<Self>) -> WaitingReader<Arc<Self>> {
         self.waiting_readers.fetch_add(1, Ordering::Relaxed);
-        self.signal.wakeup();
+        self.end_rest();
         WaitingReader(Arc::clone(self))
     }
 

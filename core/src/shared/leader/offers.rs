@@ -1,13 +1,14 @@
 //! Makes and settles the [offers](crate::shared::offer) to the consumers of clients.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use crate::delivery::group::{LocalConsumer, Member, Receipt};
 use crate::files::clock::Clock;
 use crate::runtime::periodic::Period;
-use crate::runtime::service::OnDemandThread;
+use crate::runtime::pool::Service;
+use crate::runtime::service::Signal;
 use crate::shared::offer::{LIFETIME, Offer, OfferWord};
 use crate::sys::SharedMemory;
 use crate::sys::sync::Mutex;
@@ -22,7 +23,8 @@ pub(super) struct Offers {
     /// The number of living [`Pause`]s.
     pauses: AtomicUsize,
     /// Settles old offers. It sleeps while there are none.
-    thread: OnDemandThread,
+    service: OnceLock<Option<Service>>,
+    signal: Arc<Signal>,
 }
 
 /// A member that can get offers.
@@ -57,8 +59,8 @@ impl Offers {
         let prefetchers = Default::default();
         let open = Default::default();
         let pauses = Default::default();
-        let thread = Default::default();
-        Arc::new(Self { clock, prefetchers, open, pauses, thread })
+        let (service, signal) = Default::default();
+        Arc::new(Self { clock, prefetchers, open, pauses, service, signal })
     }
 
     /// Lets a member get offers. `None` if the system cannot share memory.
@@ -88,23 +90,24 @@ impl Offers {
         self.open.fetch_add(1, Ordering::SeqCst);
         let offer = Offer { number: state.number, receipts };
         drop(state);
-        if self.wake_thread() {
+        if self.wake_service() {
             return Some(offer);
         }
         self.settle(to);
         None
     }
 
-    /// Returns false if the thread cannot be started.
-    fn wake_thread(self: &Arc<Self>) -> bool {
-        let start = |signal| {
+    /// Returns false if the service cannot be started.
+    fn wake_service(self: &Arc<Self>) -> bool {
+        let start = || {
             let offers = Arc::downgrade(self);
-            let work = move |_: &_| Ok(offers.upgrade().is_some_and(|it| it.settle_old()));
+            let work = move || Ok(offers.upgrade().is_some_and(|it| it.settle_old()));
+            let signal = Arc::clone(&self.signal);
             let failure = "offers cannot be settled";
-            Period { name: "cairn-prefetch", signal, interval: LIFETIME / 2, failure }
-                .start_thread(work)
+            Period { signal, interval: LIFETIME / 2, rest_per_work: 0, failure }.start(work).ok()
         };
-        self.thread.wakeup(start).is_ok()
+        self.signal.wakeup();
+        self.service.get_or_init(start).is_some()
     }
 
     /// Returns whether offers are left.
@@ -138,7 +141,10 @@ impl Offers {
     /// Settles all offers, and makes no more.
     pub(super) fn close(&self) {
         std::mem::forget(self.pause());
-        self.thread.stop_and_join();
+        self.signal.stop();
+        if let Some(service) = self.service.get_or_init(|| None) {
+            service.stop_and_join();
+        }
     }
 
     fn all(&self) -> impl Iterator<Item = Arc<Prefetcher>> {

@@ -29,6 +29,7 @@ pub(crate) const ALL: &[(&str, fn(), usize)] = &[
     ("who takes over idly hands over", idle_reader_hands_over, 3),
     ("what came before the end is done", last_work_is_done, 3),
     ("a service misses no wakeup", service_misses_nothing, 3),
+    ("a service without a thread misses no wakeup", suspended_misses_nothing, 3),
     ("a wakeup before the stop is served", wakeup_before_stop, 3),
     ("a group ends after a sync of what it waits for", group_is_synced, 3),
     ("nobody waits in a closed group", closed_group, 3),
@@ -165,7 +166,7 @@ fn registration_is_dropped() {
 struct Work {
     limit: Watermark,
     done: Watermark,
-    ends: AtomicBool,
+    signal: Arc<Signal>,
 }
 
 impl Work {
@@ -177,11 +178,16 @@ impl Work {
         done < limit
     }
 
-    /// Does the work like the dispatcher thread.
+    /// Does the work like the dispatcher's service.
     fn serve(&self) {
-        let ends = || self.ends.load(Ordering::Acquire);
-        while let Some(limit) = self.limit.next_for_dispatcher(&self.done, ends) {
-            self.done.advance(limit);
+        loop {
+            self.run();
+            if self.limit.register_dispatcher(self.done.get(), &self.signal)
+                && self.signal.wait(None) == service::Wake::Stopped
+            {
+                self.run();
+                return;
+            }
         }
     }
 
@@ -223,7 +229,7 @@ fn takes_over(take_over: fn(&Work), limits: std::ops::RangeInclusive<u64>) {
     mover.join().unwrap();
     // If the other thread slept now with work left, the model checker would report a deadlock.
     assert!(work.done.wait_past(last - 1, None));
-    work.limit.close();
+    work.signal.stop();
     server.join().unwrap();
 }
 
@@ -241,8 +247,7 @@ fn last_work_is_done() {
     let serving = Arc::clone(&work);
     let server = thread::spawn(move || serving.serve());
     work.limit.advance(1);
-    work.ends.store(true, Ordering::Release);
-    work.limit.interrupt();
+    work.signal.stop();
     server.join().unwrap();
     assert_eq!(work.done.get(), 1);
 }
@@ -261,6 +266,24 @@ fn service_misses_nothing() {
     // One wakeup may stand for both calls, but the service must see the work of both.
     while work.load(Ordering::Relaxed) < 2 {
         assert_eq!(signal.wait(None), service::Wake::Notified);
+    }
+    caller.join().unwrap();
+}
+
+fn suspended_misses_nothing() {
+    let signal = Arc::new(Signal::default());
+    let telling = Arc::clone(&signal);
+    let caller = thread::spawn(move || {
+        telling.wakeup();
+        telling.stop();
+    });
+    let task = Arc::new(Task(Signal::default()));
+    let waker = Waker::from(Arc::clone(&task));
+    for wanted in [service::Wake::Notified, service::Wake::Stopped] {
+        while signal.register(true, &waker) {
+            task.0.wait(None);
+        }
+        assert_eq!(signal.poll(true), Some(wanted));
     }
     caller.join().unwrap();
 }

@@ -1,8 +1,8 @@
 //! `AllocateMappedFileService`: creates the next log file, reserves disk space and takes page
 //! faults ahead of the append position. While the service keeps up, no append waits for any of
 //! these. Twice a second, it also checks that the current file still exists and that the disk has
-//! room for the reserve, unmaps memory that appends will not need soon, and runs the [`Starter`].
-//! An idle store does that once a second. In its spare time, it does the `SpareWork`.
+//! room for the reserve, and unmaps memory that appends will not need soon. An idle store does that
+//! once a second. In its spare time, it does the `SpareWork`.
 
 mod burst;
 mod reserve;
@@ -27,13 +27,15 @@ use crate::files::mapped::{
 use crate::files::space::SpaceAccount;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::fence::Fence;
-use crate::runtime::periodic::{START_INTERVAL, Starter};
+use crate::runtime::pool::{Needs, Next, Service};
 use crate::runtime::running_time::RunningTime;
-use crate::runtime::service::{ServiceThread, Signal, Wake};
+use crate::runtime::service::{Signal, Wake};
 use crate::sys::disk::IfExists;
 use crate::sys::sync::{Condvar, Mutex, MutexGuard};
 use crate::types::status::Status;
 
+/// The time between two checks. In an idle store, it is twice as long.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long an append waits for a file or for space, while its process runs.
 const ALLOCATION_TIMEOUT: Duration =
     Duration::from_secs(if cfg!(any(test, feature = "test-hooks")) { 60 } else { 5 });
@@ -84,7 +86,6 @@ pub(crate) trait SpareWork: std::fmt::Debug + Send + Sync {
 pub struct AllocateSettings {
     pub paths: QueuePaths,
     pub write_limit: Arc<dyn WriteLimit>,
-    pub starter: Arc<Starter>,
     pub(crate) spare_work: Arc<dyn SpareWork>,
     pub space: Arc<SpaceAccount>,
     pub reserve_ahead_bytes: u64,
@@ -151,13 +152,14 @@ struct NextFiles {
 #[derive(Debug, Clone, Copy)]
 struct Check {
     at: Instant,
+    log_end: u64,
     /// The end of the log, if the store was idle then.
     idle_end: Option<u64>,
 }
 
 impl Check {
     fn due_at(self, log_end: u64) -> Instant {
-        self.at + if self.idle_end == Some(log_end) { 2 * START_INTERVAL } else { START_INTERVAL }
+        self.at + if self.idle_end == Some(log_end) { 2 * CHECK_INTERVAL } else { CHECK_INTERVAL }
     }
 }
 
@@ -176,7 +178,7 @@ struct Allocator {
 #[derive(Debug)]
 pub struct AllocateMappedFileService {
     shared: Arc<Allocator>,
-    thread: ServiceThread,
+    service: Service,
 }
 
 impl AllocateMappedFileService {
@@ -197,19 +199,19 @@ impl AllocateMappedFileService {
             without_appends: OnceLock::new(),
             fence: Arc::clone(fence),
         });
-        let service = Arc::clone(&shared);
+        let allocator = Arc::clone(&shared);
         let stopped = Arc::clone(&shared);
-        let thread = ServiceThread::start(
-            "cairn-allocate",
-            signal,
-            move |signal| service.run(signal),
-            move |message| {
-                stopped.state.lock().stopped = true;
-                stopped.changed.notify_all();
-                stopped.fence.raise_after_panic("AllocateMappedFileService", &message);
-            },
-        )?;
-        Ok(Self { shared, thread })
+        let log_end = shared.queue.published();
+        let mut check = Check { at: Instant::now(), log_end, idle_end: None };
+        let mut progress = Progress::begin_at(log_end);
+        let first = Next::Wait(Some(CHECK_INTERVAL));
+        let step = move |wake| allocator.step(wake, &mut check, &mut progress);
+        let service = Service::start(signal, Needs::Nothing, first, step, move |message| {
+            stopped.state.lock().stopped = true;
+            stopped.changed.notify_all();
+            stopped.fence.raise_after_panic("AllocateMappedFileService", &message);
+        })?;
+        Ok(Self { shared, service })
     }
 
     /// Makes the last file of a log that was just opened the current one, in which the service
@@ -267,7 +269,7 @@ impl AllocateMappedFileService {
     /// Ends the service, frees the space after the end of the log, and removes the next file if it
     /// was created but not used. Nothing may be appended afterwards.
     pub fn shutdown(&self) -> Result<()> {
-        self.thread.stop_and_join();
+        self.service.stop_and_join();
         let (current, unused) = {
             let mut state = self.shared.state.lock();
             state.stopped = true;
@@ -346,7 +348,7 @@ impl Allocator {
                 return Err(error);
             }
             if state.stopped {
-                let what = "the thread that creates log files has ended";
+                let what = "the service that creates log files has ended";
                 return Err(Error::new(Status::NotWriteable, what));
             }
             if time.elapsed() >= ALLOCATION_TIMEOUT {
@@ -364,47 +366,39 @@ impl Allocator {
         self.wake_at().fetch_min(mark.max(position + 1), Ordering::Relaxed);
     }
 
-    fn run(&self, signal: &Signal) {
-        let mut check = Check { at: Instant::now(), idle_end: None };
-        let mut log_end = self.queue.published();
-        let mut progress = Progress::begin_at(log_end);
-        let mut has_spare_work = false;
-        loop {
-            self.queue.wake_sleepers();
-            // The first append ends the idle time.
-            check.idle_end.inspect(|end| self.queue.wake_after(*end));
-            let check_at = check.due_at(self.queue.published());
-            let limit = self.state.lock().unlock_later.front().map_or(check_at, |(due, _)| *due);
-            let limit = limit.min(check_at).saturating_duration_since(Instant::now());
-            let wake = signal.wait(Some(if has_spare_work { Duration::ZERO } else { limit }));
-            if wake == Wake::Stopped {
-                break;
-            }
-            let now = Instant::now();
-            let position = self.queue.published();
-            self.unlock_finished(now);
-            check.idle_end.take_if(|end| *end != position);
-            let is_check = now >= check.due_at(position);
-            if is_check {
-                self.check_name();
-                self.give_back();
-                self.settings.space.show_reserves();
-                let has_waiting_work = self.settings.starter.run(check.at);
-                let grown_bytes =
-                    position.saturating_sub(std::mem::replace(&mut log_end, position));
-                self.unmap_surplus(position, grown_bytes);
-                let is_idle = grown_bytes == 0 && !has_waiting_work;
-                check = Check { at: now, idle_end: is_idle.then_some(position) };
-            }
-            if wake == Wake::Notified {
-                self.work_and_tell();
-                progress.move_to(position, &self.queue);
-                self.wake_past(position, progress.due_at());
-            }
-            has_spare_work = self.settings.spare_work.step(is_check);
+    fn step(&self, wake: Wake, check: &mut Check, progress: &mut Progress) -> Next {
+        let now = Instant::now();
+        if wake == Wake::Stopped {
+            self.check_name();
+            self.unlock_finished(now + UNLOCK_DELAY);
+            return Next::Wait(None);
         }
-        self.check_name();
-        self.unlock_finished(Instant::now() + UNLOCK_DELAY);
+        let position = self.queue.published();
+        self.unlock_finished(now);
+        check.idle_end.take_if(|end| *end != position);
+        let is_check = now >= check.due_at(position);
+        if is_check {
+            self.check_name();
+            self.give_back();
+            self.settings.space.show_reserves();
+            let grown_bytes = position.saturating_sub(check.log_end);
+            self.unmap_surplus(position, grown_bytes);
+            let idle_end = (grown_bytes == 0).then_some(position);
+            *check = Check { at: now, log_end: position, idle_end };
+        }
+        if wake == Wake::Notified {
+            self.work_and_tell();
+            progress.move_to(position, &self.queue);
+            self.wake_past(position, progress.due_at());
+        }
+        let has_spare_work = self.settings.spare_work.step(is_check);
+        self.queue.wake_sleepers();
+        // The first append ends the idle time.
+        check.idle_end.inspect(|end| self.queue.wake_after(*end));
+        let check_at = check.due_at(self.queue.published());
+        let limit = self.state.lock().unlock_later.front().map_or(check_at, |(due, _)| *due);
+        let limit = limit.min(check_at).saturating_duration_since(Instant::now());
+        Next::Wait(Some(if has_spare_work { Duration::ZERO } else { limit }))
     }
 
     /// Does the work for appends, and tells those that wait.

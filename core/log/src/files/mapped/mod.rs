@@ -40,5 +40,6 @@ pub use queue::{
 pub(crate) use region_writer::PendingMagic;
 pub use region_writer::RegionWriter;
 pub(crate) use removed_ends::RemovedEnds;
+pub(crate) use sleepers::IntervalWait;
 pub(crate) use staging::StagingBuffer;
 pub(crate) use transient_pool::{PoolBuffer, TransientStorePool};

@@ -22,7 +22,8 @@ use crate::files::codec::pop::pop_retry_topics;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues};
 use crate::runtime::error::{Error, Result};
-use crate::runtime::periodic::{Period, PeriodicService, Starter};
+use crate::runtime::periodic::Period;
+use crate::runtime::pool::Service;
 use crate::runtime::service::Signal;
 use crate::runtime::watermark::Watermark;
 use crate::state::consumer_offsets::LiveOffsets;
@@ -800,8 +801,8 @@ impl Group {
 #[derive(Debug)]
 pub(crate) struct ConfigService {
     groups: Arc<Groups>,
-    service: PeriodicService,
-    long_jobs: PeriodicService,
+    service: Service,
+    long_jobs: Service,
 }
 
 impl ConfigService {
@@ -810,25 +811,23 @@ impl ConfigService {
         groups: Arc<Groups>,
         interval: Duration,
         clock: Arc<dyn Clock>,
-        starter: &Starter,
     ) -> Result<Self> {
         let shared = Arc::clone(&groups);
         let signal = Arc::clone(&groups.signal);
         let failure = "offsets and topics cannot be written";
-        let period = Period { name: "cairn-config", signal, interval, failure };
-        let work = move |_: &Signal| shared.persist().map(|()| false);
-        let service = PeriodicService::start(period, starter, work)?;
+        let period = Period { signal, interval, rest_per_work: 0, failure };
+        let service = period.start(move || shared.persist().map(|()| false))?;
 
         let shared = Arc::clone(&groups);
         let signal = Arc::clone(&groups.joined);
         let failure = "long jobs cannot be watched";
-        let period = Period { name: "cairn-long-jobs", signal, interval: LOOK_EVERY, failure };
+        let period = Period { signal, interval: LOOK_EVERY, rest_per_work: 0, failure };
         let mut looked = clock.now();
-        let work = move |_: &Signal| {
+        let work = move || {
             let before = std::mem::replace(&mut looked, clock.now());
             Ok(shared.look_at_long_jobs(&(before..looked)))
         };
-        Ok(Self { groups, service, long_jobs: PeriodicService::start(period, starter, work)? })
+        Ok(Self { groups, service, long_jobs: period.start(work)? })
     }
 
     pub(crate) fn groups(&self) -> &Arc<Groups> {
