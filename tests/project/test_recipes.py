@@ -8,6 +8,7 @@ SPDX-License-Identifier: Apache-2.0
 import itertools
 import multiprocessing
 import os
+import shlex
 import shutil
 import signal
 import sys
@@ -18,10 +19,12 @@ from types import ModuleType
 import pytest
 
 import cairnlog
+from harness.build_outputs import CHECKOUT
 from harness.page_runs import environment_of_examples, run
 from harness.pages import blocks, saved_files
 
-FILES = saved_files(blocks("docs/recipes.md"))
+FAN_IN = CHECKOUT / "python/examples/recipes/fan_in.py"
+FILES = {**saved_files(blocks("docs/recipes.md")), FAN_IN.name: FAN_IN.read_text()}
 JOBS = {"preset": "jobs", "flush_mode": "sync", "segment_size_bytes": "1M"}
 
 
@@ -255,13 +258,18 @@ def test_the_buffer_keeps_a_reading_whose_worker_is_killed_again_and_again(tmp_p
     assert (tmp_path / "sent").read_text() == "123", ended.stdout
 
 
+def test_the_fan_in_runs_as_a_program(tmp_path):
+    ended = run(f"python {shlex.quote(str(FAN_IN))}", tmp_path, environment_of_examples())
+    assert ended.stdout == "5 words\n"
+
+
 def test_each_part_and_the_last_job_are_enqueued_once(tmp_path):
-    words = recipe("words.py")
+    words = recipe("fan_in.py")
 
     def program(directory, step):
         with words.tasks.use(cairnlog.Store.open(directory, **JOBS)):
             words.count_all.enqueue(["20 pears", "3 ripe plums"])
-            kill_before(step, "words.py", "count_all")
+            kill_before(step, "fan_in.py", "count_all")
             words.tasks.drain()
 
     for directory in after_each_kill(program, tmp_path):
@@ -273,7 +281,7 @@ def test_each_part_and_the_last_job_are_enqueued_once(tmp_path):
 
 
 def test_the_last_job_waits_for_a_part_and_fails_with_it(tmp_path):
-    words = recipe("words.py")
+    words = recipe("fan_in.py")
     with cairnlog.Store.open(tmp_path, **JOBS) as store, words.tasks.use(store):
         parts = [words.count.enqueue("20 pears").id]
         with pytest.raises(cairnlog.tasks.Snooze):

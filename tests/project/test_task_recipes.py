@@ -12,8 +12,9 @@ import time
 import pytest
 
 import cairnlog
+from harness.build_outputs import CHECKOUT
 from harness.page_runs import environment_of_examples
-from harness.pages import blocks, saved_files
+from harness.pages import blocks
 from project.observed_task import run_observed
 
 pytestmark = pytest.mark.part("frameworks")
@@ -22,7 +23,8 @@ MAX_SECONDS = 120
 
 @pytest.mark.parametrize("time_limit", ["", "1h"])
 def test_each_attempt_is_traced_and_the_last_is_reported(tmp_path, time_limit):
-    run_observed(saved_files(blocks("docs/recipes.md")), tmp_path, time_limit)
+    recipes = (CHECKOUT / "python/examples/recipes").glob("*.py")
+    run_observed({path.name: path.read_text() for path in recipes}, tmp_path, time_limit)
 
 
 def test_watchfiles_restarts_the_worker(tmp_path):
