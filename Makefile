@@ -138,7 +138,7 @@ python-types: python-package
 project: python-package
 	$(pytest)
 
-# Runs the first programs of the README and the guides, and the tutorial for the log, as printed.
+# Runs the first programs of the guides, and the tutorial for the log, as printed.
 # It names its file, because pytest needs as long to collect all others as to run this one.
 first-steps: python-package
 	$(pytest) -o python_files=test_first_steps.py
@@ -226,15 +226,15 @@ spring: python-package
 go-and-node: programs
 	$(test_module) languages.packages.go_and_node
 
-# Installs cairnlog below target/ with the README's commands, and tries it. The default languages
+# Installs cairnlog below target/ with the manual's commands, and tries it. The default languages
 # share one build of the engine. LANGUAGES="rust shell" chooses the others, which each compile it
 # again. ALL=1 tries all languages, and also the commands with a git URL and those without clusters.
 # The compiler optimizes only with OPTIMIZED=1.
 install_and_try = $(test_module) languages.packages.installed $(if $(OPTIMIZED),,--unoptimized)
 installed: venv
 	$(install_and_try) $(or $(LANGUAGES),$(if $(ALL),,python c java))
-	$(if $(ALL),$(install_and_try) docs/operations.md#from-git $(LANGUAGES))
-	$(if $(ALL),$(install_and_try) docs/operations.md#without-clusters $(LANGUAGES))
+	$(if $(ALL),$(install_and_try) docs/install.md#from-git $(LANGUAGES))
+	$(if $(ALL),$(install_and_try) docs/install.md#without-clusters $(LANGUAGES))
 
 # Builds the libraries and the tool without the feature `cluster`. The tool must then use a
 # directory, and refuse a cluster by name.
@@ -259,7 +259,7 @@ cross:
 		$(CARGO) check $(all) --exclude cairnlog-bench --exclude cairnlog-test-soak \
 		--all-targets $(addprefix --target ,$(other_systems))
 
-# Runs the README's programs and the tests of the log in each way that Java loads a jar, with two
+# Runs the guides' programs and the tests of the log in each way that Java loads a jar, with two
 # CPythons, under systemd's filter, and on aarch64 under QEMU. Variables name the runtimes;
 # tests/README.md lists them. NAME=... runs only the tests whose name contains it.
 hosts: python-package
@@ -509,7 +509,7 @@ picture: python-package
 # for Linux also in systems without a compiler.
 dist: venv
 	$(PYTHON) tools/supply/dist.py $(PLATFORMS)
-	$(test_module) languages.packages.installed docs/operations.md#packages
+	$(test_module) languages.packages.installed docs/install.md#packages
 	$(test_module) languages.packages.elsewhere
 
 # Installs the C library with its pkg-config file and CMake package.

@@ -1,4 +1,4 @@
-"""Puts the libraries of this build where the README's commands install them.
+"""Puts the libraries of this build where the commands of docs/install.md install them.
 
 SPDX-License-Identifier: Apache-2.0
 """

@@ -1,7 +1,7 @@
 """Runs the first programs of the manual, and the tutorial for the log, as they are printed.
 
 Each page gets an empty directory. The home directory has the libraries of this build, at the places
-where the README's commands install them. `make installed` runs those commands.
+where the commands of docs/install.md put them. `make installed` runs those commands.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -29,11 +29,11 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     shutil.rmtree(home)
 
 
-@pytest.mark.parametrize("page", ["README.md", *GUIDES, "docs/cpp.md", "docs/tutorial-log.md"])
+@pytest.mark.parametrize("page", [*GUIDES, "docs/cpp.md", "docs/tutorial-log.md"])
 def test_the_programs_print_what_the_page_shows(page: str, home: Path, tmp_path: Path) -> None:
     run_first_steps(blocks(page), tmp_path, home)
 
 
-def test_the_readme_has_the_programs_of_the_guides() -> None:
-    of_guides = [block for guide in GUIDES for block in blocks(guide)]
-    assert saved_files(blocks("README.md")) == saved_files(of_guides)
+def test_the_readme_has_the_first_program_of_the_guide_for_python() -> None:
+    of_readme, of_guide = (saved_files(blocks(page)) for page in ("README.md", "docs/python.md"))
+    assert of_readme["first.py"] == of_guide["first.py"]

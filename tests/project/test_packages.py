@@ -43,8 +43,8 @@ def test_pages_name_packages_of_this_version() -> None:
         )
     }
     assert {name for name, _ in found} >= {
-        "README.md",
+        "docs/install.md",
         "docs/reference/java.md",
-        "docs/operations.md",
+        "docs/tutorial-log.md",
     }
     assert {version for _, version in found} == {VERSION}

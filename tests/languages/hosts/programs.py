@@ -1,4 +1,4 @@
-"""The programs that the hosts run: those of the README, the tests in C, and the loads.
+"""The programs that the hosts run: those of the guides, the tests in C, and the loads.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -37,9 +37,9 @@ FIRST_LINE = "20 pears\n"
 
 
 def save_first_program(language: str, folder: Path) -> Path:
-    """Saves the README's program in this language."""
+    """Saves the first program of this language's guide."""
     file = folder / _FIRST_PROGRAMS[language]
-    file.write_text(first_block("README.md", language))
+    file.write_text(first_block(f"docs/{language}.md", language))
     return file
 
 

@@ -1,4 +1,4 @@
-"""The README's program and the tests of the log pass, however the JVM loads the jar.
+"""The guide's program and the tests of the log pass, however the JVM loads the jar.
 
 SPDX-License-Identifier: Apache-2.0
 """

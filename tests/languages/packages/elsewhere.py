@@ -132,7 +132,7 @@ def trials(system: System) -> Iterator[tuple[str, str]]:
                 said = system.run(f"./{program}", f"{program}-store", LD_LIBRARY_PATH=path)
                 yield f"C program {program}", said
             if libc == "gnu":
-                (system.trial / "First.java").write_text(first_block("README.md", "java"))
+                (system.trial / "First.java").write_text(first_block("docs/java.md", "java"))
                 (jar,) = system.trial.glob("cairnlog-[0-9]*[0-9].jar")
                 run(*JAVAC, "-cp", jar, "First.java", cwd=system.trial)
                 home = f"/usr/lib/jvm/java-25-openjdk-{MACHINES[machine]}"

@@ -1,10 +1,10 @@
 """Installs cairnlog for each language with the commands of a page, and runs a program with it.
 
     PYTHONPATH=tests python3 -m languages.packages.installed
-        [--unoptimized] [PAGE[#HEADING]] [LANGUAGE...]
+        [--unoptimized] [PAGE#HEADING] [LANGUAGE...]
 
-The commands are those in the first table of the page, or below its heading: README.md, or
-docs/operations.md#packages for the packages in dist/. They use their own home directory,
+The commands are those in the table below the heading: by default docs/install.md#from-a-checkout,
+or docs/install.md#packages for the packages in dist/. They use their own home directory,
 target/installed, and their own copy of the checkout, so that they replace nothing in
 target/release. Leaves out packages that were not built for this machine.
 
@@ -37,9 +37,10 @@ HOME = WORK / "home"
 # It stays between two runs, with everything that was compiled in it.
 CHECKOUT = ROOT / "target" / "installed-checkout"
 M2 = ROOT / "target" / "m2"
-PAGE = next((word for word in sys.argv[1:] if ".md" in word), "README.md")
-PAGE_OF_PACKAGES = "docs/operations.md#packages"
-PAGE_WITHOUT_CLUSTERS = "docs/operations.md#without-clusters"
+PAGE_OF_CHECKOUT = "docs/install.md#from-a-checkout"
+PAGE_OF_PACKAGES = "docs/install.md#packages"
+PAGE_WITHOUT_CLUSTERS = "docs/install.md#without-clusters"
+PAGE = next((word for word in sys.argv[1:] if ".md" in word), PAGE_OF_CHECKOUT)
 UNOPTIMIZED = {
     "CARGO_PROFILE_RELEASE_OPT_LEVEL": "0",
     "CARGO_PROFILE_RELEASE_LTO": "off",
@@ -91,20 +92,20 @@ def run(command: str, directory: Path = CHECKOUT, **variables: str) -> str:
     return ended.stdout
 
 
-def page() -> str:
-    """Returns the text of the page, or its part below the heading."""
-    name, _, heading = PAGE.partition("#")
+def page(address: str = PAGE) -> str:
+    """Returns the part of the page below the heading."""
+    name, _, heading = address.partition("#")
     text = (ROOT / name).read_text()
     parts = re.split(r"^## ", text, flags=re.MULTILINE)
     titles = [part.partition("\n")[0].lower().replace(" ", "-") for part in parts]
-    return parts[titles.index(heading)] if heading else text
+    return parts[titles.index(heading)]
 
 
 def commands(language: str) -> list[str]:
     """Returns the commands for a language."""
     if PAGE != PAGE_WITHOUT_CLUSTERS:
         return commands_in_table(page(), language)
-    install, *others = commands_in_table((ROOT / "README.md").read_text(), language)
+    install, *others = commands_in_table(page(PAGE_OF_CHECKOUT), language)
     return [without_clusters(install), *others]
 
 
@@ -115,7 +116,7 @@ def commands_in_table(text: str, language: str) -> list[str]:
 
 
 def without_clusters(command: str) -> str:
-    """Adds the flags and variables of the page to a command of the README."""
+    """Adds the flags and variables of the page to a command for a checkout."""
     for_cargo, for_add, export = re.findall(r"`((?:--|export )[^`]+)`", page())
     command = re.sub(r"^cargo \w+", rf"\g<0> {for_cargo}", command)
     return f"{export}; {command.replace('cargo add', f'cargo add {for_add}')}"
@@ -165,7 +166,7 @@ def python_source() -> str:
 
 
 def rust() -> str:
-    # The README assumes that the checkout is beside the user's project.
+    # The page assumes that the checkout is beside the user's project.
     (WORK / "cairnlog").symlink_to(CHECKOUT)
     directory = project("rust")
     (directory / "src").mkdir()
@@ -193,7 +194,7 @@ def java() -> str:
     itself = wanted.replace("cairnlog", "project")
     pom = f"<project><modelVersion>4.0.0</modelVersion>{itself}{used}</project>"
     (directory / "pom.xml").write_text(pom)
-    (directory / "First.java").write_text(first_block("README.md", "java"))
+    (directory / "First.java").write_text(first_block("docs/java.md", "java"))
     run(f"mvn -q -B {CLASSPATH} -Dmdep.outputFile=classpath", directory)
     return run(
         'java --enable-native-access=ALL-UNNAMED -cp "$(cat classpath)" First.java', directory
@@ -244,10 +245,10 @@ LANGUAGES: dict[str, Callable[[], str]] = {
 }
 
 PAGES: dict[str, Iterable[str]] = {
-    "README.md": ("python", "rust", "shell", "c", "java"),
+    PAGE_OF_CHECKOUT: ("python", "rust", "shell", "c", "java"),
     PAGE_OF_PACKAGES: LANGUAGES,
     PAGE_WITHOUT_CLUSTERS: ("python", "rust", "shell", "c", "java"),
-    "docs/operations.md#from-git": ("python", "rust", "shell"),
+    "docs/install.md#from-git": ("python", "rust", "shell"),
 }
 
 

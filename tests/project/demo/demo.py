@@ -4,8 +4,8 @@
 
 Builds the tool and stores the lines of a text durably. Kills the writer halfway, opens the store
 again, and shows that no acknowledged line is lost. Then reads the same store from C, Python and
-Java, and consumes it in a group that loses a member. Also runs the first program of the README
-in each language. `make demo` runs this program.
+Java, and consumes it in a group that loses a member. Also runs the first program of each
+language's guide. `make demo` runs this program.
 """
 
 import argparse
@@ -263,22 +263,22 @@ def consume(progress: Progress, package: dict[str, str]) -> None:
         sys.exit("demo: the groups have not consumed everything")
 
 
-# --- The first program of the README ----------------------------------------------------------
+# --- The first program of each guide ----------------------------------------------------------
 
 
-def from_readme(language: str) -> str:
-    """The first program of the README in a language, as it is printed."""
-    readme = (ROOT / "README.md").read_text(encoding="utf-8")
-    return readme.partition(f"```{language}\n")[2].partition("```")[0]
+def from_guide(language: str) -> str:
+    """The first program of the manual in a language, as it is printed."""
+    guide = (ROOT / "docs" / f"{language}.md").read_text(encoding="utf-8")
+    return guide.partition(f"```{language}\n")[2].partition("```")[0]
 
 
 def first_in_python() -> list[str]:
-    return [sys.executable, "-c", from_readme("python")]
+    return [sys.executable, "-c", from_guide("python")]
 
 
 def first_in_c() -> list[str]:
     source = WORK / "first.c"
-    source.write_text(from_readme("c"))
+    source.write_text(from_guide("c"))
     return c_program(source, WORK)
 
 
@@ -288,7 +288,7 @@ def first_in_java() -> list[str]:
     sources.mkdir()
     (sources / "module-info.java").write_text("module first { requires io.cairnlog; }\n")
     # A module has no unnamed package.
-    (sources / "First.java").write_text("package first;\n" + from_readme("java"))
+    (sources / "First.java").write_text("package first;\n" + from_guide("java"))
     modules = WORK / "modules"
     library = sorted((ROOT / "java" / "src" / "main").rglob("*.java"))
     run([*JAVAC, "-d", modules / "io.cairnlog", *library])
@@ -311,7 +311,7 @@ def run_first_program(
     stored = run([TOOL, "cat", WORK / "events"]).stdout.decode()
     if not stored or stored != printed:
         sys.exit(f"demo: the program in {language} stored {stored!r}, and printed {printed!r}")
-    progress.say(f"the README's first program in {language}: {stored.strip()}")
+    progress.say(f"the manual's first program in {language}: {stored.strip()}")
 
 
 def main() -> None:

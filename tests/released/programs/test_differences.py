@@ -14,7 +14,7 @@ from harness.build_outputs import CHECKOUT
 def upgrade_steps() -> list[str]:
     """Returns each bullet that begins in bold, as one line without the marks for bold."""
     changelog = (CHECKOUT / "CHANGELOG.md").read_text()
-    section = changelog.partition(f"### Upgrade from {release.VERSION}\n")[2].partition("\n#")[0]
+    section = changelog.partition(f"### Upgrade from {release.VERSION}\n")[2].partition("\n## ")[0]
     bullets = re.findall(r"(?m)^\* (\*\*.*(?:\n .*)*)", section)
     return [" ".join(bullet.replace("**", "").split()) for bullet in bullets]
 

@@ -1,4 +1,4 @@
-"""Compares what the programs of load.py have said with the guarantees of docs/rocketmq.md.
+"""Compares what the programs of load.py have said with docs/reference/cluster.md.
 
 SPDX-License-Identifier: Apache-2.0
 """

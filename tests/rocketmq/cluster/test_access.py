@@ -59,7 +59,7 @@ def rights_in_the_manual():
     """The policies for each purpose, with the names of this test."""
     rows = re.findall(
         r"^\| ([^|`]+) \| (`(?:Topic|Group|Cluster):.*) \|$",
-        (CHECKOUT / "docs/rocketmq.md").read_text(),
+        (CHECKOUT / "docs/reference/cluster.md").read_text(),
         re.MULTILINE,
     )
     names = {"TOPIC": "mails", "GROUP": "senders", "CLUSTER": "DefaultCluster"}

@@ -94,7 +94,7 @@ def expected_history(plan: Plan) -> History:
 
 
 def as_on_a_cluster(history: History, plan: Plan) -> History:
-    """Applies the differences in docs/rocketmq.md to the history of a directory."""
+    """Applies the differences in docs/reference/cluster.md to the history of a directory."""
     attempts = dict(history.attempts)
     for job in plan.jobs():
         if job.group == ORDERLY:
