@@ -140,7 +140,7 @@ const HIDING_FLAG: &str = "-Wl,--exclude-libs,libcairnlog.a";
     ignore = "needs Linux: a library in ELF format"
 )]
 fn the_flag_of_the_manual_hides_the_static_library_in_a_plugin() {
-    let manual = std::fs::read_to_string(crate_directory().join("../docs/c.md")).unwrap();
+    let manual = std::fs::read_to_string(crate_directory().join("../docs/reference/c.md")).unwrap();
     assert!(manual.contains(HIDING_FLAG));
     let installation = Installation::new();
     let plugin = installation.file("plugin.so");

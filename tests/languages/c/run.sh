@@ -179,8 +179,8 @@ calls_every_function() {
     [ ! -s "$work/missing" ]
 }
 
-# Runs a program with ThreadSanitizer as docs/c.md says. The sanitizer of older compilers fails if
-# the kernel chooses addresses at random.
+# Runs a program with ThreadSanitizer as docs/reference/c.md says. The sanitizer of older compilers
+# fails if the kernel chooses addresses at random.
 with_thread_sanitizer() {
     limited setarch "$(uname -m)" -R \
         env TSAN_OPTIONS="suppressions=$root/tests/languages/c/races/suppressions.txt" "$@"
