@@ -30,21 +30,20 @@ TESTED = (
     "java/src/test/java/io/cairnlog/examples/",
     "tests/rocketmq/stock/",
 )
-# The page of each language's tasks, and the beginnings of the files that have its public names.
+# The pages of each language, and the beginnings of the files that have its public names.
 PUBLIC_NAMES = {
     "docs/python.md": ("python/cairnlog/",),
     "docs/java.md": ("java/src/main/",),
     "docs/c.md": ("include/",),
     "docs/cpp.md": ("include/",),
+    "docs/reference/c.md": ("include/",),
     "docs/rust.md": ("core/src/store/", "core/log/src/", "core/src/delivery/", "core/src/read"),
 }
 NAMES_OF_OTHERS = {
     "daemon",
-    "ofMinutes",
-    "ofSeconds",
-    "mapToLong",
-    "orElse",
+    "find_package",
     "post_fork",
+    "spawn_blocking",
     "target_link_options",
     "web_application",
     "web_application_async",
@@ -142,10 +141,12 @@ def test_the_figures_of_the_readme_are_those_of_the_page_on_performance() -> Non
 
 
 def test_the_disk_space_in_the_readme_is_that_of_the_page_on_performance() -> None:
-    cells = re.findall(r"\| [\d,]+ \| [\d,]+ \| (.*) \|", prose(CHECKOUT / "README.md"))
+    sentences = re.split(r"\.\s", prose(CHECKOUT / "README.md"))
+    (sentence,) = (one for one in sentences if "performance.md#packs" in one)
     packs = prose(CHECKOUT / "docs/performance.md").partition("### Packs")[2].partition("\n#")[0]
-    assert cells
-    assert set(re.findall(r"\d+", " ".join(cells))) <= set(packs.split())
+    figures = set(re.findall(r"\d+", sentence))
+    assert figures
+    assert figures <= set(packs.split())
 
 
 @pytest.mark.parametrize("page", [page for page in PAGES if "tutorial" not in page])
