@@ -16,30 +16,31 @@ validation:
 
 nav:
   - Home: index.md
+  - install.md
   - tutorial-log.md
   - tutorial.md
   - Concepts: concepts.md
-  - Languages:
-      - Python: python.md
+  - The log:
+      - log.md
+      - recipes.md
+  - Jobs:
+      - jobs.md
+      - steering.md
+      - outbox.md
       - tasks.md
       - Django: django.md
       - Celery: celery.md
-      - Java: java.md
       - Spring Boot: spring.md
+  - Languages:
+      - Python: python.md
+      - Java: java.md
       - C: c.md
       - C++: cpp.md
       - Rust: rust.md
       - Shell: shell.md
       - Go and Node.js: go-and-node.md
-  - Tasks:
-      - log.md
-      - jobs.md
-      - steering.md
-      - outbox.md
-      - recipes.md
   - Production:
       - operations.md
-      - options.md
       - replication.md
       - rocketmq.md
       - performance.md
@@ -67,8 +68,13 @@ nav:
       - Metrics: reference/metrics.md
       - reference/guarantees.md
       - reference/groups.md
+      - reference/schedules.md
+      - reference/filters.md
+      - reference/tasks.md
+      - reference/outbox.md
       - reference/shared-stores.md
       - reference/retention.md
+      - reference/repair.md
       - reference/system-calls.md
       - Calls on a cluster: reference/cluster.md
   - Project:
