@@ -524,8 +524,8 @@ install-lite:
 	ffi/install.sh "$(PREFIX)" "$(CARGO_TARGET_DIR)/lite" cairnlog-lite
 
 # Builds and runs a benchmark. The default is all of bench/suite, in the same rounds as other
-# stores. bench/start.sh lists the others: NAME=quick, flushes, finding, build, cluster, failover,
-# outbox, steady or workers.
+# stores. bench/start.sh lists the others: NAME=quick, flushes, finding, calls, build, cluster,
+# failover, outbox, steady or workers.
 bench:
 	bench/start.sh $(NAME)
 

@@ -16,10 +16,10 @@ import subprocess
 import sys
 import types
 
-from suite import PARTS, costs, device, finding, flushes, packs, peers, wear
+from suite import PARTS, calls, costs, device, finding, flushes, packs, peers, wear
 from suite.against import OtherBuild
 from suite.cases import ROOT, Context, measure
-from suite.languages import build_outputs
+from suite.compiling import build_outputs
 from suite.report import markdown
 from suite.syncs import counter
 
@@ -72,7 +72,7 @@ def parse() -> argparse.Namespace:
         "--work",
         default="",
         metavar="REGEX",
-        help="in the parts `appends` and `streams`, measure only the rows whose names match",
+        help="in `appends`, `calls` and `streams`, measure only the rows whose names match",
     )
     parser.add_argument("--rounds", type=positive, help="default: 7, or 3 with --quick")
     parser.add_argument(
@@ -100,6 +100,12 @@ def parse() -> argparse.Namespace:
         "--large-stores",
         action="store_true",
         help="in the part `finding`, also search ten times the messages, 1,000 topics, no queues",
+    )
+    parser.add_argument(
+        "--text",
+        type=absolute,
+        metavar="FILE",
+        help="in the part `calls`, the bodies are lines of this file; default: those of the manual",
     )
     parser.add_argument("--directory", type=absolute, default=ROOT / "target" / "bench")
     parser.add_argument("--binaries", type=absolute, default=ROOT / "target" / "release")
@@ -142,13 +148,14 @@ def context_of(arguments: argparse.Namespace) -> Context:
         work=arguments.work,
         has_slow_syncs=bool(arguments.sync_us),
         has_large_stores=arguments.large_stores,
+        text=arguments.text,
     )
 
 
 def require_build(context: Context, parts: list[types.ModuleType]) -> None:
     """Ends the program if a build lacks something that the parts need."""
     programs = [context.binaries / "cairnlog"]
-    if set(parts) - {flushes, costs, wear, packs, finding}:
+    if set(parts) - {flushes, costs, wear, packs, finding, calls}:
         programs.append(context.binaries / "cairnlog-bench")
     for path in (*programs, context.package / "cairnlog" / "_native.abi3.so"):
         if not path.is_file():

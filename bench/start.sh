@@ -45,6 +45,13 @@ finding)
     build_package
     "$python" bench/run.py --only finding --with sqlite --large-stores
     ;;
+calls)
+    # Times each call that moves messages in each language and in the tool, beside Rust. Compiles no
+    # more in Rust than `make build`.
+    make build
+    build_package
+    "$python" bench/run.py --quick --only calls
+    ;;
 build)
     # Only builds what bench/run.py measures: the optimized programs and Python package.
     build_everything
@@ -81,7 +88,8 @@ workers)
     ;;
 *)
     echo "no benchmark $1" >&2
-    echo "try quick, flushes, finding, build, cluster, failover, outbox, steady or workers" >&2
+    echo "try quick, flushes, finding, calls, build, cluster, failover, outbox, steady or workers" \
+        >&2
     exit 2
     ;;
 esac

@@ -11,7 +11,7 @@ import java.util.function.LongSupplier;
 import java.util.stream.Collectors;
 
 /**
- * Measures a stream of messages in Java. Arguments and output are those of stream.rs. The store
+ * Measures a stream of messages in Java. bench/suite/streams.py describes the program. The store
  * {@code cursor} is cairnlog with the calls that allocate nothing.
  */
 public final class Stream {

@@ -1,4 +1,4 @@
-// Measures a stream of messages through the C ABI. Arguments and output are those of stream.rs.
+// Measures a stream of messages through the C ABI. bench/suite/streams.py describes the program.
 #define _POSIX_C_SOURCE 200809L
 #include <inttypes.h>
 #include <stdio.h>
@@ -40,15 +40,6 @@ static void append(cairn_queue *queue, int64_t number) {
     must(cairn_queue_append(queue, &message, nullptr, &error));
 }
 
-static void append_all(cairn_queue *queue) {
-    int64_t begin = 0;
-    for (long number = -(count / 4); number < count; number++) {
-        begin = number == 0 ? now_ns() : begin;
-        append(queue, 1);
-    }
-    times[0] = now_ns() - begin;
-}
-
 static void send_all(cairn_queue *queue, int64_t interval_ns) {
     append(queue, 1);
     say_ready();
@@ -75,18 +66,6 @@ static int64_t next_number(cairn_cursor *cursor) {
     return number;
 }
 
-static void read_all(cairn_cursor *cursor) {
-    int64_t begin = 0;
-    for (long number = -(count / 4); number < count; number++) {
-        begin = number == 0 ? now_ns() : begin;
-        if (next_number(cursor) != 1) {
-            fputs("a wrong number\n", stderr);
-            exit(1);
-        }
-    }
-    times[0] = now_ns() - begin;
-}
-
 static void receive_all(cairn_cursor *cursor) {
     next_number(cursor);
     say_ready();
@@ -100,26 +79,24 @@ int main(int argc, char **argv) {
     if (argc != 6) {
         return 2;
     }
-    const char *work = argv[2];
-    const bool is_timed = strcmp(work, "append") == 0 || strcmp(work, "read") == 0;
     count = atol(argv[4]);
     times = calloc((size_t)count, sizeof *times);
-    if (strcmp(work, "append") == 0 || strcmp(work, "send") == 0) {
+    if (strcmp(argv[2], "send") == 0) {
         cairn_queue *queue = nullptr;
         must(cairn_store_open(cairn_str_from(argv[3]), nullptr, &store, &error));
         must(cairn_queue_open(store, CAIRN_STR("t"), 0, &queue, &error));
-        is_timed ? append_all(queue) : send_all(queue, atol(argv[5]));
+        send_all(queue, atol(argv[5]));
         cairn_queue_free(queue);
     } else {
         cairn_cursor *cursor = nullptr;
         must(cairn_store_open_reader(cairn_str_from(argv[3]), nullptr, &store, &error));
         must(cairn_cursor_open(store, 0, &cursor, &error));
-        is_timed ? read_all(cursor) : receive_all(cursor);
+        receive_all(cursor);
         cairn_cursor_free(cursor);
     }
     must(cairn_store_close(store, &error));
     cairn_store_free(store);
-    for (long number = 0; number < (is_timed ? 1 : count); number++) {
+    for (long number = 0; number < count; number++) {
         printf("%" PRId64 "\n", times[number]);
     }
     free(times);

@@ -1,4 +1,4 @@
-"""Measures a stream of messages in Python. Arguments and output are those of stream.rs.
+"""Measures a stream of messages in Python. bench/suite/streams.py describes the program.
 
 The store `contents` is cairnlog, read with `Scan.next_contents`.
 """

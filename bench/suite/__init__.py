@@ -8,12 +8,12 @@ name. A module that compares cairnlog with other stores lists them in `PEERS`.
 from . import (
     appends,
     behind,
+    calls,
     celery,
     costs,
     finding,
     flushes,
     jobs,
-    languages,
     packs,
     processes,
     states,
@@ -34,7 +34,7 @@ PARTS = {
     "processes": processes,
     "behind": behind,
     "finding": finding,
-    "languages": languages,
+    "calls": calls,
     "streams": streams,
     "states": states,
 }

@@ -4,7 +4,7 @@ import dataclasses
 import pathlib
 import types
 
-from . import costs, figures, flushes, languages, wear
+from . import costs, figures, flushes, wear
 from .cases import Case, Context, Results
 
 PREFIX = "other build: "
@@ -23,7 +23,7 @@ class OtherBuild:
             is_own_build=False,
         )
         # The programs in C and Java are compiled against the sources of this checkout.
-        self.parts = [part for part in parts if part not in (flushes, costs, wear, languages)]
+        self.parts = [part for part in parts if part not in (flushes, costs, wear)]
 
     def add_cases(self, cases: list[Case]) -> list[Case]:
         """Inserts the case of the other build directly after each case of this one."""

@@ -10,7 +10,7 @@ import tempfile
 
 from . import figures, peers, syncs
 from .cases import PROGRAMS, ROOT, Case, Context, Results
-from .languages import compiled
+from .compiling import compiled
 from .peers import Peer
 from .syncs import Result
 
@@ -111,7 +111,7 @@ def measure_binding(source: str, context: Context) -> Result:
     """Measures one round of `IN_BINDINGS` with a program of `bench/languages`."""
     with tempfile.TemporaryDirectory(dir=context.directory) as directory:
         words = [directory, str(IN_BINDINGS.threads), str(context.seconds)]
-        program = [*compiled(context.binaries, source), *words]
+        program = [*compiled(context, ROOT / "bench" / "languages" / source), *words]
         done = subprocess.run(program, capture_output=True, text=True, check=True)
     return {"messages_per_second": float(done.stdout)}
 

@@ -44,13 +44,15 @@ class Context:
     counter: Counter | None
     # The processor for a thread that appends alone. None if it is not pinned.
     processor: int | None
-    # A regular expression that chooses rows of `appends` and `streams` by their names.
+    # A regular expression that chooses rows of `appends`, `calls` and `streams` by their names.
     work: str = ""
     # Whether each sync is made longer, as on another disk.
     has_slow_syncs: bool = False
     # Whether the part `finding` also searches in larger stores, and in one without queues.
     has_large_stores: bool = False
-    # False for the build of another checkout. The programs in C and Java use only this one.
+    # The file whose lines are the bodies in the part `calls`. None for the manual.
+    text: pathlib.Path | None = None
+    # False for the build of another checkout.
     is_own_build: bool = True
 
 

@@ -25,7 +25,7 @@ from collections.abc import Iterator
 
 from . import device, syncs
 from .cases import PROGRAMS, ROOT, Context
-from .languages import compiled
+from .compiling import compiled
 from .syncs import Result
 
 SOURCES = ROOT / "bench" / "loads"
@@ -73,7 +73,7 @@ class Program:
 
 def in_c(context: Context, store: str = "cairnlog", *flags: str) -> Program:
     driver = str(SOURCES / "driver.c")
-    return Program(compiled(context.binaries, str(SOURCES / f"{store}.c"), driver, *flags), store)
+    return Program(compiled(context, SOURCES / f"{store}.c", driver, *flags), store)
 
 
 def in_python(context: Context) -> Program:
@@ -82,7 +82,7 @@ def in_python(context: Context) -> Program:
 
 
 def in_java(context: Context) -> Program:
-    return Program(compiled(context.binaries, str(SOURCES / "Flush.java")), "measuring")
+    return Program(compiled(context, SOURCES / "Flush.java"), "measuring")
 
 
 @dataclasses.dataclass(frozen=True)

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from . import figures, loads
 from .cases import Case, Context, Results
-from .languages import compiled
+from .compiling import compiled
 from .syncs import Result, printed
 
 MESSAGES = {"full": 3_000_000, "quick": 1_000_000, "smoke": 2_000}
@@ -47,7 +47,7 @@ def inputs() -> dict[str, Callable[[], bytes]]:
 
 def measure(lines_of: Callable[[], bytes], way: str, context: Context) -> Result:
     messages = MESSAGES[context.amount]
-    program = compiled(context.binaries, str(loads.SOURCES / "packs.c"))
+    program = compiled(context, loads.SOURCES / "packs.c")
     with loads.new_store(context) as store:
         lines = pathlib.Path(store).with_name("lines")
         lines.write_bytes(lines_of())

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from . import flushes
+from . import calls, flushes
 from .cases import ROOT
 from .figures import LATENCIES, Row, Spread
 
@@ -21,6 +21,8 @@ FLOORS = "floor", "growing_floor"
 AGAINST_HEADER = ["Work", "This build", "Range", "Other build", "Range", "Speed / its speed"]
 ALL_HEADER = ["Work", "Store", "Guarantee", "Rounds", "Median", "Range", "cairnlog's speed / its"]
 ALL_HEADER += ["Target"]
+CALL_HEADER = ["Call: time for a message", *calls.LANGUAGES]
+SLOW_CALL_HEADER = ["Call above its limit", "Time", "Rust", "Bare call", "Time / limit"]
 LATENCY_HEADER = ["Work", "Store", "p50", "p99", "p99.9", "p99.99", "Slowest", "Syncs a record"]
 
 
@@ -166,6 +168,32 @@ def finding_lines(rows: list[Row]) -> Iterator[list[str]]:
         yield [work, *cells]
 
 
+def call_lines(rows: list[Row]) -> Iterator[list[str]]:
+    """The time of each call in each language, after the bare cost of a call."""
+    cells = {(row["title"], row["language"]): row for row in rows_of("calls", rows)}
+    if not cells:
+        return
+    bare = {row["language"]: amount(row["bare"], "ns") for row in reversed(cells.values())}
+    yield ["a bare call", *(bare.get(it, "") if it != calls.TOOL else "" for it in calls.LANGUAGES)]
+    for title in dict.fromkeys(title for title, _ in cells):
+        yield [
+            title,
+            *(median_cell(cells.get((title, it)), "value", "ns") for it in calls.LANGUAGES),
+        ]
+
+
+def slow_call_lines(rows: list[Row]) -> Iterator[list[str]]:
+    """The cells above twice Rust's time plus the bare cost of a call, the worst first."""
+
+    def excess(row: Row) -> float:
+        return float(row["value"]["median"] / row["target"]["at_most"])
+
+    missed = [row for row in rows_of("calls", rows) if row["met"] is False]
+    for row in sorted(missed, key=excess, reverse=True):
+        times = [median_cell(side, "value", "ns") for side in (row, row["floor"])]
+        yield [row["name"], *times, amount(row["bare"], "ns"), number(excess(row))]
+
+
 def against_lines(rows: list[Row]) -> Iterator[list[str]]:
     """The lines that compare this build with another one."""
     for row in rows:
@@ -176,7 +204,7 @@ def against_lines(rows: list[Row]) -> Iterator[list[str]]:
 
 def all_lines(rows: list[Row]) -> Iterator[list[str]]:
     """For each row, the lines of cairnlog, its baseline, and the other stores."""
-    for row in rows:
+    for row in (row for row in rows if row.get("table") != "calls"):
         unit = row["unit"]
         own = [row.get("guarantee", ""), str(len(row["values"])), *reached(row["value"], unit)]
         yield [row["name"], "cairnlog", *own, "", target_text(row)]
@@ -225,6 +253,8 @@ def markdown(machine: dict[str, Any], rows: list[Row], remarks: list[str]) -> st
         (PACK_HEADER, pack_lines),
         (MAIN_HEADER, main_lines),
         (finding_header(rows), finding_lines),
+        (CALL_HEADER, call_lines),
+        (SLOW_CALL_HEADER, slow_call_lines),
         (AGAINST_HEADER, against_lines),
         (ALL_HEADER, all_lines),
         (LATENCY_HEADER, latency_lines),

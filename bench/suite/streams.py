@@ -1,5 +1,18 @@
-"""Measures a stream of small messages in each language: appends, reads in another process, and the
-delay between the two. `bench/languages/stream.rs` describes the programs.
+"""Measures a stream of small messages in each language: the delay from an append to a reader in
+another process. For Java and Python, it also measures both rates beside other stores.
+
+    PROGRAM STORE WORK DIRECTORY COUNT INTERVAL_NS
+
+The programs are in `bench/languages`. Bodies have 100 bytes, and begin with a number. Nothing waits
+for a sync. STORE is `cairnlog`, or the name of another store.
+
+| WORK | Does | Prints |
+|---|---|---|
+| `append`, `read` | COUNT messages, after a quarter as many | their time, in nanoseconds |
+| `send` | COUNT appends at the interval | when each one returned, after it was due |
+| `spin` | reads these in another process | when each one arrived, after its append began |
+
+The last two first pass one message, and print `ready`. `send` then waits for the end of its input.
 """
 
 import functools
@@ -11,11 +24,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from . import figures, peers
-from .cases import Case, Context, Results
-from .languages import SOURCES, compiled
+from .cases import ROOT, Case, Context, Results
+from .compiling import compiled
 from .peers import CHRONICLE, JVM_OPTIONS, Peer
 from .syncs import TIMEOUT_SECONDS, Result
 
+SOURCES = ROOT / "bench" / "languages"
 IN_PYTHON = [Peer("sqlite", "SQLite", "Python's standard library"), Peer("lmdb", "LMDB", "Python")]
 PEERS = [CHRONICLE, *IN_PYTHON]
 GROUP = "a stream"
@@ -29,9 +43,8 @@ WAYS = [
     ("Rust", "Rust", "cairnlog"),
 ]
 # The name of each figure, and its unit.
-FIGURES = {
-    "appends": "messages/s",
-    "reads in another process": "messages/s",
+RATES = {"appends": "messages/s", "reads in another process": "messages/s"}
+DELAYS = {
     "from an append to a spinning reader, median": "us",
     "from an append to a spinning reader, p99": "us",
     "an append at a steady rate, p99": "us",
@@ -44,13 +57,18 @@ SECONDS = {"full": 8, "quick": 4, "smoke": 0.02}
 TO_READER_NS, STEADY_NS = 100_000, 50_000
 
 
+def figures_of(language: str) -> dict[str, str]:
+    """The part `calls` has the rates of C and Rust."""
+    return RATES | DELAYS if language in ("Java", "Python") else DELAYS
+
+
 def command_of(language: str, context: Context) -> list[str]:
     if language == "Java":
-        java, *options, classes, main = compiled(context.binaries, "Stream.java")
+        java, *options, classes, main = compiled(context, SOURCES / "Stream.java")
         others = f"{context.peers}/java/classes:{context.peers}/java/lib/*"
         return [java, f"@{JVM_OPTIONS}", *options, f"{classes}:{others}", main]
     if language == "C":
-        return compiled(context.binaries, "stream.c")
+        return compiled(context, SOURCES / "stream.c")
     if language == "Rust":
         return [str(context.binaries / "cairnlog-stream")]
     path = f"PYTHONPATH={context.package}:{context.peers / 'python'}"
@@ -98,7 +116,7 @@ def measure(language: str, store: str, context: Context) -> Result:
 
     found: list[float] = []
     with tempfile.TemporaryDirectory(dir=context.directory) as directory:
-        for work in ("append", "read"):
+        for work in ("append", "read") if "appends" in figures_of(language) else ():
             with started(command(work, directory)) as process:
                 found.append(count * 1e9 / times_of(process)[0])
     with (
@@ -115,7 +133,7 @@ def measure(language: str, store: str, context: Context) -> Result:
         started(command("send", directory, STEADY_NS)) as sender,
     ):
         found += quantiles_us(times_of(sender), 0.99, 0.9999)
-    return dict(zip(FIGURES, found, strict=True))
+    return dict(zip(figures_of(language), found, strict=True))
 
 
 def ways(context: Context) -> list[tuple[str, str, str]]:
@@ -143,7 +161,7 @@ def rows(context: Context, results: Results) -> list[figures.Row]:
     """One row for each way and figure."""
     made = []
     for name, language, _ in ways(context):
-        for figure, unit in FIGURES.items():
+        for figure, unit in figures_of(language).items():
             values = [result[figure] for result in results[f"{GROUP}: {name}"]]
             made.append(figures.row(f"{name}: {figure}", unit, values))
             for peer in others(context, language):

@@ -62,19 +62,19 @@ def c_program(
     return [str(program)]
 
 
-def java_program(source: Path, folder: Path, *flags: str) -> list[str]:
+def java_program(source: Path, folder: Path, *flags: str, checkout: Path = CHECKOUT) -> list[str]:
     """Compiles a program in Java that uses the library. Returns the command that runs it."""
     classes = folder / "classes"
     # Programs in one folder share the classes of the package.
     is_first = not (classes / "io" / "cairnlog").is_dir()
-    package = (CHECKOUT / "java" / "src" / "main").rglob("*.java") if is_first else ()
+    package = (checkout / "java" / "src" / "main").rglob("*.java") if is_first else ()
     command = [*JAVAC, "-cp", str(classes), "-d", str(classes)]
     subprocess.run([*command, *sorted(package), source], check=True)
     library = f"-Dio.cairnlog.library.path={built(shared_library('cairnlog_jni'))}"
     return ["java", NATIVE_ACCESS, *flags, library, "-cp", str(classes), source.stem]
 
 
-def rust_program(source: Path, folder: Path) -> list[str]:
+def rust_program(source: Path, folder: Path, *flags: str, checkout: Path = CHECKOUT) -> list[str]:
     """Compiles a program in Rust that uses only the engine. Returns the command that runs it."""
     engine = built("libcairnlog.rlib")
     program = folder / source.stem
@@ -82,16 +82,20 @@ def rust_program(source: Path, folder: Path) -> list[str]:
     # Cargo gives each crate a directory of its own.
     crates = {library.parent for library in engine.parent.glob("build/*/*/out/lib*")}
     command += [f"-Ldependency={crate}" for crate in sorted(crates)]
-    command += ["-o", str(program), str(source)]
+    command += [*flags, "-o", str(program), str(source)]
     # In the checkout, rustup chooses the compiler that has built the engine.
-    subprocess.run(command, cwd=CHECKOUT, check=True)
+    subprocess.run(command, cwd=checkout, check=True)
     return [str(program)]
 
 
-@cache
 def _directory() -> Path:
     if "CAIRNLOG_TARGET" in os.environ:
         return CHECKOUT / os.environ["CAIRNLOG_TARGET"]
+    return _build_for_debug()
+
+
+@cache
+def _build_for_debug() -> Path:
     command = ["cargo", "programs", "--quiet"]
     environment = {**os.environ, **BUILD_VARIABLES, "CARGO_TARGET_DIR": str(CHECKOUT / "target")}
     subprocess.run(command, cwd=CHECKOUT, env=environment, check=True)

@@ -18,7 +18,20 @@ from harness.build_outputs import CHECKOUT, built
 sys.path.insert(0, str(CHECKOUT / "bench"))
 
 import counts
-from suite import cases, device, figures, finding, flushes, jobs, loads, peers, report, syncs, wear
+from suite import (
+    calls,
+    cases,
+    device,
+    figures,
+    finding,
+    flushes,
+    jobs,
+    loads,
+    peers,
+    report,
+    syncs,
+    wear,
+)
 
 # Replaces the program that runs other stores. One store syncs, and the other only says so. Appends
 # without a sync fail, and leave a file behind.
@@ -67,7 +80,7 @@ def test_every_case_ends_in_a_row(tmp_path: Path) -> None:
     made, text = run(tmp_path)
     rows = {row["name"]: row for row in made["rows"]}
     assert len(rows) == len(made["rows"])
-    expected = {f"{name} append, 100 B, processor time" for name in ("C", "Python", "Java")}
+    expected = {f"{language}: append, small, writer" for language in calls.LANGUAGES}
     expected |= {
         "wake-ups of an idle store",
         "first durable append of a new store, above a raw sync",
@@ -80,7 +93,8 @@ def test_every_case_ends_in_a_row(tmp_path: Path) -> None:
             assert 0 <= spread["min"] <= spread["median"] <= spread["max"], row
             assert spread["min"] > 0 or row.get("title") == wear.IDLE, row
         assert (row["target"] is None) == (row["met"] is None), row
-        assert f"| {name} |" in text and all(f"{one['name']} |" in text for one in others)
+        assert f"| {row['title'] if row.get('table') == 'calls' else name} |" in text
+        assert all(f"{one['name']} |" in text for one in others)
     work = "durable appends, 1 thread"
     stores = {peer["name"]: peer for peer in rows[work]["peers"]}
     assert set(stores) == {"raft-engine 0.4.2", "okaywal 0.3.1"}
@@ -172,8 +186,37 @@ def test_searches_are_compared_with_sqlite_and_with_the_usual_store(tmp_path: Pa
 
 
 @pytest.mark.part("bench-smoke")
+def test_calls_are_timed_with_the_lines_of_any_file(tmp_path: Path) -> None:
+    log = tmp_path / "log"
+    log.write_bytes(b"first\r\n\n\xff\0 caf\xc3\xa9\n" + b"long " * 1000)
+    work = "(pack|key|poll.*), small with fields, client"
+    made, text = run(tmp_path, "--only", "calls", "--text", log, "--work", work)
+    rows = {(row["title"], row["language"]): row for row in made["rows"]}
+    titles = list(dict.fromkeys(title for title, _ in rows))
+    assert len(titles) == 3 and work_in_tables(text)[0][2:] == ["a bare call", *titles]
+    assert {language for _, language in rows} == set(calls.LANGUAGES)
+    for (title, language), row in rows.items():
+        if language != calls.RUST:
+            limit = 2 * rows[title, calls.RUST]["value"]["median"] + row["bare"]
+            assert row["target"] == {"at_most": limit}
+
+
+def test_the_calls_above_their_limit_are_listed_worst_first(tmp_path: Path) -> None:
+    context = dataclasses.replace(smoke_context(tmp_path), work=": append, small, writer")
+    times = {"Rust": 100, "C": 250, "Java": 500, "Python": 1000, "asyncio": 251, "the tool": 90}
+    results = {
+        program.name: [{"append": {"time": times[program.language], "bare": 50}}]
+        for program in calls.programs(context)
+    }
+    lines = list(report.slow_call_lines(calls.rows(context, results)))
+    assert [line[0].partition(":")[0] for line in lines] == ["Python", "Java", "asyncio"]
+    assert lines[0][1:] == ["1,000 ns", "100 ns", "50 ns", "4"]
+
+
+@pytest.mark.part("bench-smoke")
 def test_a_load_appends_the_messages_that_it_names(tmp_path: Path) -> None:
-    context = dataclasses.replace(smoke_context(tmp_path), binaries=built("cairnlog").parent)
+    build = {"binaries": built("cairnlog").parent, "package": CHECKOUT / "python"}
+    context = dataclasses.replace(smoke_context(tmp_path), **build)
     load = loads.Load(
         200, threads=2, topics=3, has_key=True, has_tag_and_property=True, max_messages=6
     )
