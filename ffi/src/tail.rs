@@ -24,11 +24,17 @@ pub struct cairn_tail {
     fence: Fence,
     /// `None` if it follows all queues of a topic.
     queue: Option<(String, i32)>,
-    /// `None` while a thread uses the tail.
-    tail: Mutex<Option<Following>>,
+    slot: Mutex<Slot>,
     returned: Condvar,
     /// The next queue offset of the tail. It can be read while a thread uses the tail.
     offset: AtomicI64,
+}
+
+struct Slot {
+    /// `None` while a thread uses the tail.
+    tail: Option<Following>,
+    /// The threads that wait for it. A notification is a system call, also if there are none.
+    waiting: usize,
 }
 
 /// The right of one thread to use a tail. It ends when this is dropped.
@@ -41,8 +47,11 @@ impl Drop for TailGuard<'_> {
     fn drop(&mut self) {
         if let Some(tail) = self.tail.take() {
             self.owner.offset.store(tail.offset(), Ordering::Release);
-            *self.owner.lock() = Some(tail);
-            self.owner.returned.notify_one();
+            let mut slot = self.owner.lock();
+            slot.tail = Some(tail);
+            if slot.waiting > 0 {
+                self.owner.returned.notify_one();
+            }
         }
     }
 }
@@ -54,20 +63,23 @@ impl cairn_tail {
             fence: store.fence.clone(),
             queue,
             offset: AtomicI64::new(tail.offset()),
-            tail: Mutex::new(Some(tail)),
+            slot: Mutex::new(Slot { tail: Some(tail), waiting: 0 }),
             returned: Condvar::new(),
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Following>> {
-        self.tail.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Slot> {
+        self.slot.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until no other thread uses the tail. If the time runs out, the result has no tail.
     fn acquire(&self, timeout: Duration) -> TailGuard<'_> {
-        let waited = self.returned.wait_timeout_while(self.lock(), timeout, |tail| tail.is_none());
-        let (mut tail, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        TailGuard { owner: self, tail: tail.take() }
+        let mut slot = self.lock();
+        slot.waiting += 1;
+        let waited = self.returned.wait_timeout_while(slot, timeout, |slot| slot.tail.is_none());
+        let (mut slot, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        slot.waiting -= 1;
+        TailGuard { owner: self, tail: slot.tail.take() }
     }
 
     /// The first offset and the end of the queue or log. Fails if the store was closed.
@@ -100,8 +112,10 @@ impl cairn_tail {
         }
         let position = guard.tail.as_ref().map(Following::offset);
         drop(guard);
-        let range = self.range().unwrap_or(before);
         let found = !messages.is_empty();
+        // Messages that were there before the call need no second look, which is slow in a reader.
+        let were_there = found && position.is_some_and(|position| position <= before.1);
+        let range = if were_there { before } else { self.range().unwrap_or(before) };
         let outcome =
             if found { cairn_read_outcome::Found } else { cairn_read_outcome::OffsetOverflowOne };
         let next_offset = position.unwrap_or_else(|| self.offset());
