@@ -363,6 +363,8 @@ class AsyncStore(AsyncReadableStore):
     def append_message(self, message: Message) -> _Appended:
         """Appends a :class:`cairnlog.Message`, as :meth:`append` does."""
         self._order.finish()
+        if (result := self._store._append_at_once(message)) is not None:
+            return _Appended(result)
         if loop := running_loop():
             return _Appended(self._begin_append(message, loop.create_future()))
         # The loop begins later, as in `asyncio.run(store.append(...))`.
@@ -711,8 +713,9 @@ class AsyncTail:
         return self
 
     async def __anext__(self) -> MessageView:
-        found = await self.next_message(self._timeout)
-        if found is None:
+        if (found := self._tail._take()) is not None:
+            self._remember_offset()
+        elif (found := await self.next_message(self._timeout)) is None:
             raise StopAsyncIteration
         return found
 
@@ -861,11 +864,18 @@ class _RemoteTail(AsyncTail):
         self._finish_opening()
         return super().offset
 
-    async def next_message(self, timeout: Seconds | None = None) -> MessageView | None:
+    async def _wait_until_open(self) -> None:
         if not self._is_open:
             await asyncio.shield(asyncio.wrap_future(self._opened))
             self._finish_opening()
+
+    async def next_message(self, timeout: Seconds | None = None) -> MessageView | None:
+        await self._wait_until_open()
         return await super().next_message(timeout)
+
+    async def __anext__(self) -> MessageView:
+        await self._wait_until_open()
+        return await super().__anext__()
 
     def close(self) -> None:
         def close_opened(opened: Future[Tail]) -> None:
@@ -885,14 +895,16 @@ class _Appended(Coroutine[Any, Any, AppendResult]):
     first runs, and so lose the order of the calls.
     """
 
-    __slots__ = ("_future", "_steps")
+    __slots__ = ("_outcome", "_steps")
 
-    def __init__(self, future: _Outcome) -> None:
-        self._future = future
+    def __init__(self, outcome: _Outcome | AppendResult) -> None:
+        self._outcome = outcome
         self._steps: Generator[Any, None, AppendResult] | None = None
 
     def __await__(self) -> Generator[Any, None, AppendResult]:
-        return asyncio.wrap_future(self._future).__await__()
+        if isinstance(self._outcome, AppendResult):
+            return _after_other_tasks(self._outcome)
+        return asyncio.wrap_future(self._outcome).__await__()
 
     def _begun(self) -> Generator[Any, None, AppendResult]:
         if self._steps is None:
@@ -907,6 +919,12 @@ class _Appended(Coroutine[Any, Any, AppendResult]):
 
     def close(self) -> None:
         self._begun().close()
+
+
+def _after_other_tasks(result: AppendResult) -> Generator[None, None, AppendResult]:
+    """Lets the loop run once, so that a task that only appends does not stop the others."""
+    yield
+    return result
 
 
 def _complete(waiting: dict[int, _Outcome], group: _Group) -> None:

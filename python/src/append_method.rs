@@ -27,8 +27,8 @@ macro_rules! append_method {
                 body: &Bound<'_, PyAny>,
                 $($queue_id: Option<i32>,)?
                 tag: Option<Bound<'_, pyo3::types::PyString>>,
-                keys: Option<$crate::message::Keys>,
-                properties: Option<$crate::message::Properties>,
+                keys: Option<$crate::message::Keys<'_>>,
+                properties: Option<$crate::message::Properties<'_>>,
                 wait_store_ok: bool,
                 flag: i32,
                 sys_flag: i32,
@@ -71,7 +71,9 @@ macro_rules! append_method {
                     priority: 0 $(| $priority)?,
                     compression,
                 };
-                self.$append(py, $($topic,)? body.as_bytes(), &common.given(py, rare)?)
+                let mut fields = None;
+                let given = common.given(py, rare, &mut fields)?;
+                self.$append(py, $($topic,)? body.as_bytes(), &given)
             }
         }
     };

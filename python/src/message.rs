@@ -10,7 +10,8 @@ use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::pybacked::{PyBackedBytes, PyBackedStr};
 use pyo3::sync::critical_section::with_critical_section;
-use pyo3::types::{PyBytes, PyDict, PyMapping, PyString};
+use pyo3::types::{PyBytes, PyDict, PyList, PyMapping, PyString};
+use smallvec::SmallVec;
 
 use crate::append_result::host;
 use crate::argument::keyword;
@@ -24,75 +25,55 @@ use crate::time::{Delay, Moment};
 /// The most bytes that tag, keys and properties of a message have together.
 const MAX_PROPERTIES_BYTES: usize = i16::MAX as usize;
 
+/// Most messages have so few keys and properties that their lists need no allocation.
+type FewKeys<T> = SmallVec<[T; 2]>;
+type FewPairs<T> = SmallVec<[(T, T); 4]>;
+
 /// Collects keys or properties. Stops with an error if more follow when they are too large already.
+#[inline(always)]
 fn collect_properties<T>(
     py: Python<'_>,
     all: impl Iterator<Item = PyResult<T>>,
     bytes_of: impl Fn(&T) -> usize,
-) -> PyResult<Vec<T>> {
-    let mut collected = Vec::new();
+    mut keep: impl FnMut(T),
+) -> PyResult<()> {
     let mut bytes = 0;
     for one in all {
         if bytes > MAX_PROPERTIES_BYTES {
-            let error = Error::new(Status::PropertiesTooLarge, "the properties are too large")
-                .expected(format!("at most {MAX_PROPERTIES_BYTES} bytes"), format!("over {bytes}"));
-            return Err(exception(py, &error));
+            return Err(too_large(py, bytes));
         }
         let one = one?;
         // Each has a separator.
         bytes += bytes_of(&one) + 1;
-        collected.push(one);
+        keep(one);
     }
-    Ok(collected)
+    Ok(())
 }
 
-/// Keys: several strings, not a single one. They are boxed, like properties, because few messages
-/// have them. Moving an unused vector costs as much as moving a used one.
-#[expect(clippy::box_collection, reason = "an argument that is one pointer stays in a register")]
-pub(crate) struct Keys(Box<Vec<PyBackedStr>>);
-
-impl FromPyObject<'_, '_> for Keys {
-    type Error = PyErr;
-
-    fn extract(object: Borrowed<'_, '_, PyAny>) -> PyResult<Self> {
-        if object.is_instance_of::<PyString>() {
-            return Err(PyTypeError::new_err("must be a list of str, not one str"));
-        }
-        let keys = object.try_iter()?.map(|key| key?.extract());
-        Ok(Self(Box::new(collect_properties(object.py(), keys, |key: &PyBackedStr| key.len())?)))
-    }
+/// Takes over the reference to a string.
+#[inline(always)]
+fn text(object: Bound<'_, PyAny>) -> PyResult<PyBackedStr> {
+    object.cast_into::<PyString>()?.try_into()
 }
 
-/// Properties: a mapping from names to values.
-#[expect(clippy::box_collection, reason = "an argument that is one pointer stays in a register")]
-pub(crate) struct Properties(Box<Vec<(PyBackedStr, PyBackedStr)>>);
-
-impl FromPyObject<'_, '_> for Properties {
-    type Error = PyErr;
-
-    fn extract(object: Borrowed<'_, '_, PyAny>) -> PyResult<Self> {
-        let pair = |(name, value): (Bound<'_, PyAny>, Bound<'_, PyAny>)| {
-            PyResult::Ok((name.extract()?, value.extract()?))
-        };
-        let py = object.py();
-        let bytes_of = |(name, value): &(PyBackedStr, PyBackedStr)| name.len() + value.len();
-        if let Ok(dict) = object.cast::<PyDict>() {
-            // Without the interpreter's lock, another thread could change the dict meanwhile.
-            let collect = || collect_properties(py, dict.iter().map(pair), bytes_of);
-            return Ok(Self(Box::new(with_critical_section(&dict, collect)?)));
-        }
-        let items = object.cast::<PyMapping>()?.call_method0(intern!(py, "items"))?;
-        let items = items.try_iter()?.map(|item| pair(item?.extract()?));
-        Ok(Self(Box::new(collect_properties(py, items, bytes_of)?)))
-    }
+#[cold]
+fn too_large(py: Python<'_>, bytes: usize) -> PyErr {
+    let error = Error::new(Status::PropertiesTooLarge, "the properties are too large")
+        .expected(format!("at most {MAX_PROPERTIES_BYTES} bytes"), format!("over {bytes}"));
+    exception(py, &error)
 }
+
+/// The argument `keys`: several strings, not a single one.
+pub(crate) type Keys<'py> = Bound<'py, PyAny>;
+/// The argument `properties`: a mapping from names to values.
+pub(crate) type Properties<'py> = Bound<'py, PyAny>;
 
 /// All fields of a message except topic and body.
 #[derive(Default)]
 pub(crate) struct Fields {
     queue_id: i32,
     tag: Option<PyBackedStr>,
-    keys: Vec<PyBackedStr>,
+    keys: FewKeys<PyBackedStr>,
     properties: Vec<(PyBackedStr, PyBackedStr)>,
     flag: i32,
     sys_flag: i32,
@@ -117,8 +98,8 @@ pub(crate) struct CommonFields<'py> {
     /// `None` if the store chooses the queue.
     pub(crate) queue_id: Option<i32>,
     pub(crate) tag: Option<Bound<'py, PyString>>,
-    pub(crate) keys: Option<Keys>,
-    pub(crate) properties: Option<Properties>,
+    pub(crate) keys: Option<Keys<'py>>,
+    pub(crate) properties: Option<Properties<'py>>,
     pub(crate) wait_store_ok: bool,
 }
 
@@ -164,12 +145,12 @@ impl RareFields<'_, '_> {
 
 /// The fields of a message to append. A message with only a body is the usual case, and needs no
 /// conversion.
-pub(crate) enum Given {
+pub(crate) enum Given<'f> {
     Plain { queue_id: i32, wait_store_ok: bool },
-    Full(Box<Fields>),
+    Full(&'f Fields),
 }
 
-impl Given {
+impl Given<'_> {
     /// Calls `append` with the engine's message.
     pub(crate) fn lend<T>(
         &self,
@@ -219,59 +200,31 @@ pub(crate) fn compression_of(py: Python<'_>, name: Option<&str>) -> PyResult<Com
 }
 
 impl CommonFields<'_> {
-    /// The fields of a message from all arguments.
+    /// The fields of a message from all arguments. `place` keeps those of one that is not plain.
     #[inline(always)]
-    pub(crate) fn given(self, py: Python<'_>, rare: RareFields<'_, '_>) -> PyResult<Given> {
+    pub(crate) fn given<'f>(
+        self,
+        py: Python<'_>,
+        rare: RareFields<'_, '_>,
+        place: &'f mut Option<Fields>,
+    ) -> PyResult<Given<'f>> {
         let plain = self.tag.is_none() && self.keys.is_none() && self.properties.is_none();
         if plain && !rare.are_given() {
             let queue_id = queue_or_any(py, self.queue_id)?;
             return Ok(Given::Plain { queue_id, wait_store_ok: self.wait_store_ok });
         }
-        Ok(Given::Full(self.with_rare(py, rare)?))
-    }
-
-    #[inline(never)]
-    fn with_rare(self, py: Python<'_>, rare: RareFields<'_, '_>) -> PyResult<Box<Fields>> {
-        let born_host = rare.born_host.map(|host| keyword("born_host", host, || address(py, host)));
-        let unique_key = rare.unique_key.map(|key| keyword("unique_key", &key, || key.extract()));
-        let debounce_key =
-            rare.debounce_key.map(|key| keyword("debounce_key", &key, || key.extract()));
-        let fields = Fields {
-            flag: rare.flag,
-            sys_flag: rare.sys_flag,
-            born_timestamp_ms: rare.born_timestamp_ms.map(|born| born.0),
-            born_host: born_host.transpose()?,
-            reconsume_times: rare.reconsume_times,
-            prepared_transaction_offset: rare.prepared_transaction_offset,
-            delay_level: rare.delay_level,
-            delay: rare.delay.map(|delay| delay.0),
-            deliver_at_ms: rare.deliver_at.map(|time| time.0),
-            unique_key: unique_key.transpose()?,
-            until_finished: rare.until_finished,
-            debounce_key: debounce_key.transpose()?,
-            expires: rare.expires.map(|expires| expires.0),
-            priority: rare.priority,
-            compression: compression_of(py, rare.compression)?,
-            ..self.fields(py)?
-        };
-        fields.check(py)?;
-        Ok(Box::new(fields))
-    }
-
-    fn fields(self, py: Python<'_>) -> PyResult<Fields> {
-        Ok(Fields {
-            queue_id: queue_or_any(py, self.queue_id)?,
-            tag: self.tag.map(|tag| keyword("tag", &tag, || tag.extract())).transpose()?,
-            keys: self.keys.map(|keys| *keys.0).unwrap_or_default(),
-            properties: self.properties.map(|pairs| *pairs.0).unwrap_or_default(),
-            no_wait: !self.wait_store_ok,
-            ..Fields::default()
-        })
+        let fields = place.insert(Fields::default());
+        fields.set_common(py, self)?;
+        if rare.are_given() {
+            fields.set_rare(py, rare)?;
+        }
+        Ok(Given::Full(fields))
     }
 
     /// All fields. `rare` has the keyword arguments that few calls have.
     pub(crate) fn with(self, py: Python<'_>, rare: Option<&Bound<'_, PyDict>>) -> PyResult<Fields> {
-        let mut fields = self.fields(py)?;
+        let mut fields = Fields::default();
+        fields.set_common(py, self)?;
         for (name, value) in rare.into_iter().flatten() {
             let name: PyBackedStr = name.extract()?;
             keyword(&name, &value, || fields.set(&name, &value))?;
@@ -281,13 +234,81 @@ impl CommonFields<'_> {
     }
 }
 
-/// The lists of strings that the engine's message borrows. `None` if the message has neither keys
-/// nor properties, which is the usual case.
-pub(crate) struct Lists<'a>(Option<Box<KeysAndProperties<'a>>>);
-
-type KeysAndProperties<'a> = (Vec<&'a str>, Vec<(&'a str, &'a str)>);
+/// The lists of strings that the engine's message borrows.
+pub(crate) struct Lists<'a> {
+    keys: FewKeys<&'a str>,
+    properties: FewPairs<&'a str>,
+}
 
 impl Fields {
+    fn set_common(&mut self, py: Python<'_>, common: CommonFields<'_>) -> PyResult<()> {
+        if let Some(keys) = common.keys {
+            keyword("keys", &keys, || self.set_keys(&keys))?;
+        }
+        if let Some(properties) = common.properties {
+            keyword("properties", &properties, || self.set_properties(&properties))?;
+        }
+        self.queue_id = queue_or_any(py, common.queue_id)?;
+        if let Some(tag) = common.tag {
+            self.tag = Some(keyword("tag", &tag, || tag.extract())?);
+        }
+        self.no_wait = !common.wait_store_ok;
+        Ok(())
+    }
+
+    fn set_keys(&mut self, keys: &Keys<'_>) -> PyResult<()> {
+        let py = keys.py();
+        let bytes_of = |key: &PyBackedStr| key.len();
+        let keep = |key| self.keys.push(key);
+        // A list needs no iterator object.
+        if let Ok(list) = keys.cast_exact::<PyList>() {
+            let collect = || collect_properties(py, list.iter().map(text), bytes_of, keep);
+            return with_critical_section(list, collect);
+        }
+        if keys.is_instance_of::<PyString>() {
+            return Err(PyTypeError::new_err("must be a list of str, not one str"));
+        }
+        collect_properties(py, keys.try_iter()?.map(|key| text(key?)), bytes_of, keep)
+    }
+
+    fn set_properties(&mut self, properties: &Properties<'_>) -> PyResult<()> {
+        let py = properties.py();
+        let pair = |(name, value)| PyResult::Ok((text(name)?, text(value)?));
+        let bytes_of = |(name, value): &(PyBackedStr, PyBackedStr)| name.len() + value.len();
+        let keep = |pair| self.properties.push(pair);
+        if let Ok(dict) = properties.cast::<PyDict>() {
+            // Without the interpreter's lock, another thread could change the dict meanwhile.
+            let collect = || collect_properties(py, dict.iter().map(pair), bytes_of, keep);
+            return with_critical_section(dict, collect);
+        }
+        let items = properties.cast::<PyMapping>()?.call_method0(intern!(py, "items"))?;
+        collect_properties(py, items.try_iter()?.map(|item| pair(item?.extract()?)), bytes_of, keep)
+    }
+
+    #[inline(never)]
+    fn set_rare(&mut self, py: Python<'_>, rare: RareFields<'_, '_>) -> PyResult<()> {
+        let born_host = rare.born_host.map(|host| keyword("born_host", host, || address(py, host)));
+        let unique_key = rare.unique_key.map(|key| keyword("unique_key", &key, || key.extract()));
+        let debounce_key =
+            rare.debounce_key.map(|key| keyword("debounce_key", &key, || key.extract()));
+        self.flag = rare.flag;
+        self.sys_flag = rare.sys_flag;
+        self.born_timestamp_ms = rare.born_timestamp_ms.map(|born| born.0);
+        self.born_host = born_host.transpose()?;
+        self.reconsume_times = rare.reconsume_times;
+        self.prepared_transaction_offset = rare.prepared_transaction_offset;
+        self.delay_level = rare.delay_level;
+        self.delay = rare.delay.map(|delay| delay.0);
+        self.deliver_at_ms = rare.deliver_at.map(|time| time.0);
+        self.unique_key = unique_key.transpose()?;
+        self.until_finished = rare.until_finished;
+        self.debounce_key = debounce_key.transpose()?;
+        self.expires = rare.expires.map(|expires| expires.0);
+        self.priority = rare.priority;
+        self.compression = compression_of(py, rare.compression)?;
+        self.check(py)
+    }
+
     /// Sets a field that few messages have.
     fn set(&mut self, name: &str, value: &Bound<'_, PyAny>) -> PyResult<()> {
         match name {
@@ -353,30 +374,35 @@ impl Fields {
         }
     }
 
-    fn keys(&self) -> Vec<&str> {
-        self.keys.iter().map(|key| &**key).collect()
+    fn keys(&self) -> impl Iterator<Item = &str> {
+        self.keys.iter().map(|key| &**key)
+    }
+
+    fn pairs(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.properties.iter().map(|(name, value)| (&**name, &**value))
     }
 
     /// The lists that the engine's message borrows.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn lists(&self) -> Lists<'_> {
-        if self.keys.is_empty() && self.properties.is_empty() {
-            return Lists(None);
-        }
-        let properties = self.properties.iter().map(|(name, value)| (&**name, &**value));
-        Lists(Some(Box::new((self.keys(), properties.collect()))))
+        let mut lists = Lists { keys: SmallVec::new(), properties: SmallVec::new() };
+        self.keys().for_each(|key| lists.keys.push(key));
+        self.pairs().for_each(|pair| lists.properties.push(pair));
+        lists
     }
 
+    #[inline(always)]
     pub(crate) fn message<'a>(
         &'a self,
         topic: &'a str,
         body: &'a [u8],
-        lists: &'a Lists<'a>,
+        lists: &'a Lists<'_>,
     ) -> cairnlog::Message<'a> {
-        let (keys, properties): (&[_], &[_]) = match &lists.0 {
-            Some(lists) => (&lists.0, &lists.1),
-            None => (&[], &[]),
-        };
+        self.without_lists(topic, body).keys(&lists.keys).properties(&lists.properties)
+    }
+
+    #[inline(always)]
+    fn without_lists<'a>(&'a self, topic: &'a str, body: &'a [u8]) -> cairnlog::Message<'a> {
         let (unique_key, key_rule) = match (&self.debounce_key, self.until_finished) {
             (Some(key), _) => (Some(&**key), KeyRule::Debounce),
             (None, true) => (self.unique_key.as_deref(), KeyRule::UntilFinished),
@@ -387,8 +413,8 @@ impl Fields {
             queue_id: self.queue_id,
             body,
             tag: self.tag.as_deref(),
-            keys,
-            properties,
+            keys: &[],
+            properties: &[],
             flag: self.flag,
             sys_flag: self.sys_flag,
             born_timestamp_ms: self.born_timestamp_ms,
@@ -428,7 +454,7 @@ impl Message {
         self.fields.lists()
     }
 
-    pub(crate) fn lend<'a>(&'a self, lists: &'a Lists<'a>) -> cairnlog::Message<'a> {
+    pub(crate) fn lend<'a>(&'a self, lists: &'a Lists<'_>) -> cairnlog::Message<'a> {
         self.fields.message(&self.topic, &self.body, lists)
     }
 
@@ -468,8 +494,8 @@ impl Message {
         body: &Bound<'_, PyAny>,
         queue_id: Option<i32>,
         tag: Option<Bound<'_, PyString>>,
-        keys: Option<Keys>,
-        properties: Option<Properties>,
+        keys: Option<Keys<'_>>,
+        properties: Option<Properties<'_>>,
         wait_store_ok: bool,
         rare: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<Self> {
@@ -505,7 +531,7 @@ impl Message {
     /// The keys.
     #[getter]
     fn keys(&self) -> Vec<&str> {
-        self.fields.keys()
+        self.fields.keys().collect()
     }
 
     /// The properties, without tag and keys.
@@ -578,12 +604,19 @@ pub(crate) fn each_message<'py>(
 }
 
 /// Calls `append` with the engine's messages. This needs no interpreter.
-pub(crate) fn lend_all<T>(
-    messages: &[Py<Message>],
+pub(crate) fn lend_all<'m, T>(
+    messages: &'m [Py<Message>],
     append: impl FnOnce(&[cairnlog::Message<'_>]) -> T,
 ) -> T {
     let messages = messages.iter().map(Py::get);
-    let lists: Vec<_> = messages.clone().map(Message::lists).collect();
-    let lent: Vec<_> = messages.zip(&lists).map(|(message, lists)| message.lend(lists)).collect();
+    let keys: Vec<_> = messages.clone().flat_map(|message| message.fields.keys()).collect();
+    let pairs: Vec<_> = messages.clone().flat_map(|message| message.fields.pairs()).collect();
+    let (mut keys, mut pairs) = (&keys[..], &pairs[..]);
+    let lend = |Message { topic, body, fields }: &'m Message| {
+        let own_keys = keys.split_off(..fields.keys.len()).unwrap_or_default();
+        let own_pairs = pairs.split_off(..fields.properties.len()).unwrap_or_default();
+        fields.without_lists(topic, body).keys(own_keys).properties(own_pairs)
+    };
+    let lent: Vec<_> = messages.map(lend).collect();
     append(&lent)
 }

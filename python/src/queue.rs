@@ -30,12 +30,17 @@ impl QueueAppender {
     }
 
     #[inline(always)]
-    fn append_given(&self, py: Python<'_>, body: &[u8], given: &Given) -> PyResult<AppendResult> {
+    fn append_given(
+        &self,
+        py: Python<'_>,
+        body: &[u8],
+        given: &Given<'_>,
+    ) -> PyResult<AppendResult> {
         let begin = || given.lend("", body, |message| self.appender.begin_append_and_wait(message));
         Ok(acknowledged(py, begin)?.into())
     }
 
-    fn submit_given(&self, py: Python<'_>, body: &[u8], given: &Given) -> PyResult<Py<PyAny>> {
+    fn submit_given(&self, py: Python<'_>, body: &[u8], given: &Given<'_>) -> PyResult<Py<PyAny>> {
         let append = |sink: &_, token| {
             given.lend("", body, |message| self.appender.submit(message, sink, token))
         };

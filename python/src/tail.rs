@@ -265,12 +265,17 @@ impl Tail {
     /// Looks at the cursor in the only queue. Fails if there are several queues, because one number
     /// cannot say where the tail is.
     fn only<T: Send>(&self, py: Python<'_>, look: impl Fn(&Cursor) -> T + Sync) -> PyResult<T> {
-        let looked = blocking::run(py, || {
-            self.lock().as_ref().map(|cursors| match cursors.0.as_slice() {
+        let look = |cursors: MutexGuard<'_, Option<Cursors>>| {
+            cursors.as_ref().map(|cursors| match cursors.0.as_slice() {
                 [only] => Ok(look(only)),
                 several => Err(several.iter().map(|cursor| cursor.queue_id).collect::<Vec<_>>()),
             })
-        })?;
+        };
+        // Only a wait for the lock needs a release of the interpreter.
+        let looked = match try_lock(&self.cursors).map(look) {
+            Some(looked) => looked,
+            None => blocking::run(py, || look(self.lock()))?,
+        };
         match looked {
             Some(Ok(seen)) => Ok(seen),
             Some(Err(queues)) => {

@@ -14,7 +14,7 @@ import pytest
 import cairnlog
 from cairnlog import Message
 from cairnlog.aio import AsyncStore
-from conftest import LONG, PATIENT
+from conftest import LONG, PATIENT, engine_threads
 
 Work = Callable[[AsyncStore], Awaitable[None]]
 
@@ -43,6 +43,29 @@ def test_awaiting_an_append_awaits_durability(directory: Path) -> None:
         assert not store.closed
 
     run(directory, work)
+
+
+def test_an_append_without_a_wait_lets_the_loop_run_once(directory: Path) -> None:
+    async def work(store: AsyncStore) -> None:
+        turns = []
+
+        def count() -> None:
+            turns.append(loop.call_soon(count))
+
+        loop = asyncio.get_running_loop()
+        loop.call_soon(count)
+        for number in range(100):
+            appended = store.append("orders", b"x", keys=["k"])
+            assert store.next_queue_offset("orders", 0) == number + 1
+            assert (await appended).queue_offset == number
+            assert len(turns) == number + 1
+        turns[-1].cancel()
+        assert not [name for name in engine_threads() if "complet" in name]
+        assert (await asyncio.create_task(store.append("orders", b"x"))).queue_offset == 100
+        with pytest.raises(cairnlog.InvalidMessageError):
+            asyncio.create_task(store.append("orders", b""))
+
+    run(directory, work, flush_mode="async")
 
 
 def test_methods_that_only_delegate_have_the_signature_and_the_help_of_the_store() -> None:

@@ -411,3 +411,55 @@ def test_metrics_are_exported_to_prometheus(open_store: OpenStore) -> None:
         store.close()
         assert reader.metrics() is None
         assert generate_latest(registry) == b""
+
+
+class Reversed(list[str]):
+    def __iter__(self) -> Iterator[str]:
+        return reversed(self)
+
+
+class Text(str):
+    pass
+
+
+@pytest.mark.parametrize("kind", [list, tuple, iter, Reversed])
+def test_each_message_keeps_its_own_keys_and_properties(store: Store, kind: Any) -> None:
+    counts = [(0, 0), (1, 4), (2, 0), (0, 5), (3, 1), (40, 40), (0, 0), (1, 1)]
+    fields = [
+        (
+            [Text(f"k\u00e9y-{number}-{at}") for at in range(keys)],
+            {f"name-{at}": f"\u20ac{number}" for at in range(properties)},
+        )
+        for number, (keys, properties) in enumerate(counts)
+    ]
+
+    def messages() -> list[Message]:
+        return [Message("t", b"x", keys=kind(keys), properties=pairs) for keys, pairs in fields]
+
+    for keys, pairs in fields:
+        store.append("t", b"x", keys=kind(keys), properties=pairs)
+    store.append_many(messages())
+    store.append_batch("t", messages())
+    for message, (keys, pairs) in zip(store.scan(), fields * 3, strict=True):
+        assert message.keys == list(kind(keys))
+        assert {n: v for n, v in message.properties.items() if n.startswith("name")} == pairs
+
+
+@pytest.mark.parametrize(
+    ("fields", "error", "text"),
+    [
+        ({"keys": ["a", 1]}, TypeError, "keys: 'int' object is not an instance of 'str'"),
+        ({"keys": "a"}, TypeError, "keys must be a list of str, not one str"),
+        ({"keys": ["\ud800"]}, UnicodeEncodeError, "in keys"),
+        ({"keys": ["k" * 20_000] * 3}, cairnlog.InvalidMessageError, "over 40002"),
+        ({"properties": {"a": None}}, TypeError, "properties: 'None.* not an instance of 'str'"),
+        ({"properties": ["a"]}, TypeError, "properties: 'list' object"),
+    ],
+)
+def test_wrong_keys_and_properties_are_named(
+    store: Store, fields: dict[str, Any], error: type[Exception], text: str
+) -> None:
+    for call in (store.append, Message):
+        with pytest.raises(error, match=text):
+            call("t", b"x", **fields)
+    assert store.max_offset == 0

@@ -34,7 +34,7 @@ impl Store {
         py: Python<'_>,
         topic: &str,
         body: &[u8],
-        given: &Given,
+        given: &Given<'_>,
     ) -> PyResult<AppendResult> {
         let begin =
             || given.lend(topic, body, |message| self.engine.begin_append_and_wait(message));
@@ -46,7 +46,7 @@ impl Store {
         py: Python<'_>,
         topic: &str,
         body: &[u8],
-        given: &Given,
+        given: &Given<'_>,
     ) -> PyResult<Py<PyAny>> {
         let append = |sink: &_, token| {
             given.lend(topic, body, |message| self.engine.submit(message, sink, token))

@@ -159,8 +159,8 @@ impl Store {
         key: &str,
         queue_id: Option<i32>,
         tag: Option<Bound<'_, PyString>>,
-        keys: Option<Keys>,
-        properties: Option<Properties>,
+        keys: Option<Keys<'_>>,
+        properties: Option<Properties<'_>>,
         expires: Option<Delay>,
         priority: u32,
         overlap: bool,
@@ -168,7 +168,8 @@ impl Store {
     ) -> PyResult<AppendResult> {
         let common = CommonFields { queue_id, tag, keys, properties, wait_store_ok: true };
         let rare = RareFields { expires, priority, compression, ..RareFields::default() };
-        let given = common.given(py, rare)?;
+        let mut fields = None;
+        let given = common.given(py, rare, &mut fields)?;
         let body = Body::for_store(&self.engine, body)?;
         let body = body.as_bytes();
         let every = || {
@@ -250,8 +251,8 @@ impl Store {
         queue_offset: u64,
         queue_id: Option<i32>,
         tag: Option<Bound<'_, PyString>>,
-        keys: Option<Keys>,
-        properties: Option<Properties>,
+        keys: Option<Keys<'_>>,
+        properties: Option<Properties<'_>>,
         wait_store_ok: bool,
         rare: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<AppendResult> {
@@ -277,8 +278,8 @@ impl Store {
         queue_offset: u64,
         queue_id: Option<i32>,
         tag: Option<Bound<'_, PyString>>,
-        keys: Option<Keys>,
-        properties: Option<Properties>,
+        keys: Option<Keys<'_>>,
+        properties: Option<Properties<'_>>,
         wait_store_ok: bool,
         rare: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<AppendResult> {
@@ -312,8 +313,8 @@ impl Store {
         items: &Bound<'_, PyAny>,
         queue_id: Option<i32>,
         tag: Option<Bound<'_, PyString>>,
-        keys: Option<Keys>,
-        properties: Option<Properties>,
+        keys: Option<Keys<'_>>,
+        properties: Option<Properties<'_>>,
         wait_store_ok: bool,
         rare: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<AppendResult> {
@@ -344,8 +345,8 @@ impl Store {
         compression: Option<&str>,
         queue_id: Option<i32>,
         tag: Option<Bound<'_, PyString>>,
-        keys: Option<Keys>,
-        properties: Option<Properties>,
+        keys: Option<Keys<'_>>,
+        properties: Option<Properties<'_>>,
         wait_store_ok: bool,
         rare: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<AppendResult> {
@@ -371,8 +372,8 @@ impl Store {
         items: &Bound<'_, PyAny>,
         queue_id: Option<i32>,
         tag: Option<Bound<'_, PyString>>,
-        keys: Option<Keys>,
-        properties: Option<Properties>,
+        keys: Option<Keys<'_>>,
+        properties: Option<Properties<'_>>,
         wait_store_ok: bool,
         rare: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<AppendResult> {
@@ -383,6 +384,18 @@ impl Store {
     /// Converts a body, unless it is far too large for this store.
     fn _bytes_of<'py>(&self, body: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyBytes>> {
         Ok(Body::for_store(&self.engine, body)?.0)
+    }
+
+    /// Appends a message if that needs no wait. Otherwise it appends nothing, and returns None.
+    fn _append_at_once(
+        &self,
+        py: Python<'_>,
+        message: &crate::message::Message,
+    ) -> PyResult<Option<AppendResult>> {
+        let lists = message.lists();
+        let message = message.lend(&lists);
+        let append = || (!self.engine.appends_wait()).then(|| self.engine.append(&message));
+        Ok(blocking::run(py, append)?.transpose().or_raise(py)?.map(AppendResult::from))
     }
 
     /// Appends a message. The store passes the result to `group`, with `token`.
