@@ -197,6 +197,8 @@ impl Contents {
         if record.is_compressed() || range.end > LIST_BYTES {
             return false;
         }
+        // Growing in steps would copy large bodies again and again.
+        self.bytes.reserve_exact(LIST_BYTES - range.start);
         self.bytes.extend_from_slice(record.body());
         self.ranges.push(range);
         true
