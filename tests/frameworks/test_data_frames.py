@@ -121,6 +121,23 @@ def test_bytes_that_are_not_utf8_are_replaced(pyarrow, tmp_path):
     assert [pair for pair in row["properties"] if pair[0][0] == "p"] == [("p\ufffd", "2\ufffd")]
 
 
+def test_a_character_does_not_span_two_values(pyarrow, tmp_path):
+    with Store.open(tmp_path, segment_size_bytes="1M") as store:
+        halves = bytes.maketrans(b"?!", "\u00e9".encode())
+        for tag in ("a?", "!b"):
+            placed = store.append("t", "x", tag=tag)
+            rewrite(store, placed, lambda record: record[:90] + record[90:].translate(halves))
+        assert check_has_rest(pyarrow, store.scan())["tag"].to_pylist() == ["a\ufffd", "\ufffdb"]
+
+
+def test_later_batches_have_only_their_own_rows(pyarrow, store):
+    for number in range(60):
+        properties = {f"name-{at}": "\u20ac" for at in range(number)}
+        tag = "paid" if number % 7 else None
+        store.append("large", bytes(200_000), tag=tag, keys=[str(number)], properties=properties)
+    assert len(check_has_rest(pyarrow, store.scan()).to_batches()) == 3
+
+
 def test_batches_are_bounded_and_outlive_their_store(pyarrow, store):
     for _ in range(40):
         store.append("large", bytes(500_000), compression="zstd")

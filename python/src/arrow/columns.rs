@@ -8,7 +8,15 @@ use super::abi::{Array, Buffer, Field};
 pub(super) trait Column: Default {
     fn field(name: &'static CStr) -> Field;
 
+    /// An empty column with space for a little more than this one has.
+    fn next_batch(&self) -> Self;
+
     fn finish(self) -> Array;
+}
+
+/// Batches have about the same size. So a buffer need not grow, which would copy it.
+fn with_space_of<T>(last: &[T]) -> Vec<T> {
+    Vec::with_capacity(last.len() + last.len() / 8)
 }
 
 pub(super) fn field(name: &'static CStr, format: &'static CStr, children: Vec<Field>) -> Field {
@@ -20,6 +28,10 @@ impl Column for Vec<i32> {
         field(name, c"i", Vec::new())
     }
 
+    fn next_batch(&self) -> Self {
+        with_space_of(self)
+    }
+
     fn finish(self) -> Array {
         Array { length: self.len(), buffers: vec![Buffer::I32(self)], ..Array::default() }
     }
@@ -28,6 +40,10 @@ impl Column for Vec<i32> {
 impl Column for Vec<i64> {
     fn field(name: &'static CStr) -> Field {
         field(name, c"l", Vec::new())
+    }
+
+    fn next_batch(&self) -> Self {
+        with_space_of(self)
     }
 
     fn finish(self) -> Array {
@@ -42,6 +58,10 @@ pub(super) struct Times(pub(super) Vec<i64>);
 impl Column for Times {
     fn field(name: &'static CStr) -> Field {
         field(name, c"tsm:UTC", Vec::new())
+    }
+
+    fn next_batch(&self) -> Self {
+        Self(self.0.next_batch())
     }
 
     fn finish(self) -> Array {
@@ -59,6 +79,12 @@ impl Default for Offsets {
 }
 
 impl Offsets {
+    fn next_batch(&self) -> Self {
+        let mut offsets = Self(with_space_of(&self.0));
+        offsets.push(0);
+        offsets
+    }
+
     /// A batch has far less than 2 GiB, also with the largest body.
     #[inline]
     fn push(&mut self, end: usize) {
@@ -88,11 +114,22 @@ impl Binary {
         self.bytes.extend_from_slice(value);
         self.offsets.push(self.bytes.len());
     }
+
+    fn values(&self) -> impl Iterator<Item = &[u8]> {
+        self.offsets
+            .0
+            .array_windows()
+            .map(|[begin, end]| &self.bytes[*begin as usize..*end as usize])
+    }
 }
 
 impl Column for Binary {
     fn field(name: &'static CStr) -> Field {
         field(name, c"z", Vec::new())
+    }
+
+    fn next_batch(&self) -> Self {
+        Self { offsets: self.offsets.next_batch(), bytes: with_space_of(&self.bytes) }
     }
 
     fn finish(self) -> Array {
@@ -103,12 +140,8 @@ impl Column for Binary {
 }
 
 /// Bytes that are not UTF-8 are replaced.
-#[inline]
-pub(super) fn text_of(bytes: &[u8]) -> Cow<'_, [u8]> {
-    if bytes.is_ascii() {
-        return Cow::Borrowed(bytes);
-    }
-    Cow::Owned(String::from_utf8_lossy(bytes).into_owned().into_bytes())
+fn text_of(bytes: &[u8]) -> Cow<'_, str> {
+    String::from_utf8_lossy(bytes)
 }
 
 #[derive(Default)]
@@ -117,7 +150,7 @@ pub(super) struct Texts(Binary);
 impl Texts {
     #[inline]
     pub(super) fn push(&mut self, value: &[u8]) {
-        self.0.push(&text_of(value));
+        self.0.push(value);
     }
 }
 
@@ -126,8 +159,18 @@ impl Column for Texts {
         field(name, c"u", Vec::new())
     }
 
+    fn next_batch(&self) -> Self {
+        Self(self.0.next_batch())
+    }
+
+    /// Checks all values at once, which takes far less time than a check of each.
     fn finish(self) -> Array {
-        self.0.finish()
+        if self.0.bytes.is_ascii() {
+            return self.0.finish();
+        }
+        let mut texts = self.0.next_batch();
+        self.0.values().for_each(|value| texts.push(text_of(value).as_bytes()));
+        texts.finish()
     }
 }
 
@@ -154,6 +197,10 @@ impl Column for OptionalTexts {
         Field { is_nullable: true, ..Texts::field(name) }
     }
 
+    fn next_batch(&self) -> Self {
+        Self { texts: self.texts.next_batch(), ..Self::default() }
+    }
+
     fn finish(self) -> Array {
         Array { null_count: self.null_count, validity: self.validity, ..self.texts.finish() }
     }
@@ -178,6 +225,10 @@ impl Column for TextLists {
         field(name, c"+l", vec![OptionalTexts::field(c"item")])
     }
 
+    fn next_batch(&self) -> Self {
+        Self { offsets: self.offsets.next_batch(), items: self.items.next_batch() }
+    }
+
     fn finish(self) -> Array {
         self.offsets.around(vec![self.items.finish()])
     }
@@ -193,11 +244,15 @@ pub(super) struct TextMaps {
 impl TextMaps {
     /// Of pairs with one key, the last counts. A map cannot have a key twice.
     #[inline]
-    pub(super) fn push<'a>(&mut self, pairs: impl Iterator<Item = (&'a [u8], &'a [u8])>) {
-        let pairs: Vec<_> = pairs.map(|(key, value)| (text_of(key), value)).collect();
+    pub(super) fn push(&mut self, pairs: &[(&[u8], &[u8])]) {
         for (index, (key, value)) in pairs.iter().enumerate() {
-            if pairs[index + 1..].iter().all(|(later, _)| later != key) {
-                self.keys.0.push(key);
+            // Other bytes can become the same text when they are replaced.
+            let is_ascii = key.is_ascii();
+            let is_same = |later: &[u8]| {
+                if is_ascii { later == *key } else { text_of(later) == text_of(key) }
+            };
+            if !pairs[index + 1..].iter().any(|(later, _)| is_same(later)) {
+                self.keys.push(key);
                 self.values.push(value);
             }
         }
@@ -209,6 +264,14 @@ impl Column for TextMaps {
     fn field(name: &'static CStr) -> Field {
         let pair = vec![Texts::field(c"key"), OptionalTexts::field(c"value")];
         field(name, c"+m", vec![field(c"entries", c"+s", pair)])
+    }
+
+    fn next_batch(&self) -> Self {
+        Self {
+            offsets: self.offsets.next_batch(),
+            keys: self.keys.next_batch(),
+            values: self.values.next_batch(),
+        }
     }
 
     fn finish(self) -> Array {

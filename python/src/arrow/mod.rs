@@ -12,6 +12,7 @@ use cairnlog::{
 };
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
+use smallvec::SmallVec;
 
 use self::abi::{Array, ArrowArrayStream, Batches, Field};
 use self::columns::{Binary, Column, OptionalTexts, TextLists, TextMaps, Texts, Times, field};
@@ -26,7 +27,7 @@ pub(crate) fn stream_of(
     store: StoreHandle,
     scan: Scan,
 ) -> PyResult<Bound<'_, PyCapsule>> {
-    let messages = Messages { store, scan, hosts: Default::default() };
+    let messages = Messages { store, scan, hosts: Default::default(), table: Table::default() };
     PyCapsule::new_with_value(py, ArrowArrayStream::new(Box::new(messages)), c"arrow_array_stream")
 }
 
@@ -40,6 +41,10 @@ macro_rules! table {
         impl Table {
             fn schema() -> Field {
                 field(c"", c"+s", vec![$(<$type>::field($name)),+])
+            }
+
+            fn next_batch(&self) -> Self {
+                Self { $($column: self.$column.next_batch(),)+ }
             }
 
             fn finish(self) -> Array {
@@ -96,10 +101,12 @@ impl Table {
         self.offset_message_id.push(record.offset_message_id().as_bytes());
         self.store_timestamp.0.push(record.store_timestamp_ms());
         self.born_timestamp.0.push(record.born_timestamp_ms());
-        let properties = record.properties();
-        self.tag.push(properties.clone().find(PROPERTY_TAGS));
+        let mut pairs = SmallVec::<[_; 16]>::new();
+        record.properties().for_each(|pair| pairs.push(pair));
+        let tag = pairs.iter().rfind(|(name, _)| *name == PROPERTY_TAGS.as_bytes());
+        self.tag.push(tag.map(|(_, tag)| *tag));
         self.keys.push(record.key_bytes());
-        self.properties.push(properties);
+        self.properties.push(&pairs);
         self.body.push(&body);
         self.flag.push(record.flag());
         self.sys_flag.push(record.sys_flag_of_content());
@@ -115,6 +122,8 @@ struct Messages {
     store: StoreHandle,
     scan: Scan,
     hosts: [LastHost; 2],
+    /// The empty columns for the next batch.
+    table: Table,
 }
 
 impl Batches for Messages {
@@ -123,7 +132,7 @@ impl Batches for Messages {
     }
 
     fn next(&mut self) -> Result<Option<Array>> {
-        let mut table = Table::default();
+        let mut table = std::mem::take(&mut self.table);
         let mut size = Ok(0);
         while size.as_ref().is_ok_and(|bytes| *bytes < BATCH_BYTES) {
             let mut add = |message: BorrowedMessage<'_>| {
@@ -136,7 +145,11 @@ impl Batches for Messages {
                 break;
             }
         }
-        if size? > 0 {
+        let size = size?;
+        if size >= BATCH_BYTES {
+            self.table = table.next_batch();
+        }
+        if size > 0 {
             return Ok(Some(table.finish()));
         }
         // The scan of a writer just ends when it is closed.
