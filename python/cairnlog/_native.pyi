@@ -2671,10 +2671,7 @@ class Store(ReadableStore):
     def _bytes_of(self, body: object) -> bytes:
         """Converts a body, unless it is far too large for this store."""
     def _append_at_once(self, message: Message) -> AppendResult | None:
-        """Appends a message if that needs no wait. Otherwise it appends nothing, and returns
-        None.
-        """
-
+        """Appends a message if that needs no wait. Otherwise it only returns None."""
     def _append_to_group(self, group: CompletionGroup, token: int, message: Message) -> None:
         """Appends a message. The store passes the result to `group`, with `token`."""
     def queue(self, topic: str, queue_id: int) -> QueueAppender:

@@ -386,7 +386,7 @@ impl Store {
         Ok(Body::for_store(&self.engine, body)?.0)
     }
 
-    /// Appends a message if that needs no wait. Otherwise it appends nothing, and returns None.
+    /// Appends a message if that needs no wait. Otherwise it only returns None.
     fn _append_at_once(
         &self,
         py: Python<'_>,
