@@ -104,7 +104,7 @@ def test_every_case_ends_in_a_row(tmp_path: Path) -> None:
     failure = "raft-engine 0.4.2: appends without a sync, 1 thread: it fails on purpose"
     assert failure in made["remarks"]
     missing = " ".join(remark for remark in made["remarks"] if remark.startswith("Missing"))
-    for name in ("RocketMQ 5.3.3", "huey", "honker", "Redis stream", "LMDB"):
+    for name in ("RocketMQ 5.5.1", "huey", "honker", "Redis stream", "LMDB"):
         assert name in missing
     assert all(remark in text for remark in made["remarks"])
     # With one thread, each synced append needs its own sync. With 512 in flight, several share one.
