@@ -611,7 +611,8 @@ pub(crate) fn lend_all<'m, T>(
     let messages = messages.iter().map(Py::get);
     let keys: Vec<_> = messages.clone().flat_map(|message| message.fields.keys()).collect();
     let pairs: Vec<_> = messages.clone().flat_map(|message| message.fields.pairs()).collect();
-    let (mut keys, mut pairs) = (&keys[..], &pairs[..]);
+    let mut keys = keys.as_slice();
+    let mut pairs = pairs.as_slice();
     let lend = |Message { topic, body, fields }: &'m Message| {
         let own_keys = keys.split_off(..fields.keys.len()).unwrap_or_default();
         let own_pairs = pairs.split_off(..fields.properties.len()).unwrap_or_default();
