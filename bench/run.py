@@ -82,7 +82,7 @@ def parse() -> argparse.Namespace:
         "--against",
         type=absolute,
         metavar="CHECKOUT",
-        help="also measure the build in CHECKOUT/target/release and CHECKOUT/python",
+        help="also measure the build in CHECKOUT; the report names what that build cannot run",
     )
     parser.add_argument(
         "--processor",
@@ -180,7 +180,7 @@ def main() -> None:
     cases = [case for part in parts for case in part.cases(context)]
     other = arguments.against and OtherBuild(arguments.against, context, parts)
     if other:
-        require_build(other.context, parts)
+        require_build(other.context, [])
         cases = other.add_cases(cases)
     before = os.getloadavg()[0]
     try:
@@ -188,10 +188,11 @@ def main() -> None:
     except subprocess.CalledProcessError as error:
         sys.exit(f"{error}\n{error.stderr or ''}")
     rows = [row for part in parts for row in part.rows(context, results)]
-    if other:
-        other.compare(rows, results)
     all_peers = [peer for part in parts for peer in getattr(part, "PEERS", ())]
     remarks = peers.remarks(context, all_peers, results)
+    if other:
+        other.compare(rows, results)
+        remarks += other.remarks(rows)
     if flushes in parts or wear in parts:
         remarks += device.remarks(context.directory)
     machine: dict[str, object] = {"system": platform.system(), "release": platform.release()}

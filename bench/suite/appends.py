@@ -72,8 +72,6 @@ PEERS = {
 def works(context: Context) -> list[Work]:
     """The kinds of appends that this run measures."""
     known = GROUPED if context.has_slow_syncs else WORKS
-    # Another build may not know bursts.
-    known = [work for work in known if context.is_own_build or not work.burst_mb]
     return [work for work in known if re.search(context.work, str(work))]
 
 
@@ -95,7 +93,7 @@ def measure(work: Work, context: Context) -> Result:
     """Measures one round of cairnlog. A single appender is the main thread."""
     words = [str(context.binaries / "cairnlog"), "bench", str(context.directory)]
     floors = ["--floor"]
-    floors += ["--growing-floor"] if work.mode == "sync" and context.is_own_build else []
+    floors += ["--growing-floor"] if work.mode == "sync" else []
     with_floor = command(context, work, [*words, *floors], "cairnlog")
     if work.mode == "async":
         return syncs.measured(context.counter, with_floor, context.seconds)
@@ -143,7 +141,7 @@ def cases(context: Context) -> list[Case]:
         memory = work.mode == "async"
         for case in (own, *peers.only_the_fastest(others)):
             made.append(dataclasses.replace(case, memory=memory))
-        if work == IN_BINDINGS and context.is_own_build:
+        if work == IN_BINDINGS:
             made += [
                 Case(name, functools.partial(measure_binding, source), str(work))
                 for name, source in BINDINGS.items()

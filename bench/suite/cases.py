@@ -52,8 +52,6 @@ class Context:
     has_large_stores: bool = False
     # The file whose lines are the bodies in the part `calls`. None for the manual.
     text: pathlib.Path | None = None
-    # False for the build of another checkout.
-    is_own_build: bool = True
 
 
 @dataclasses.dataclass(frozen=True)

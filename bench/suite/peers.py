@@ -13,7 +13,7 @@ import subprocess
 from collections.abc import Callable, Iterable
 from typing import Literal
 
-from . import figures, syncs
+from . import figures
 from .cases import ROOT, Case, Context, Results
 from .syncs import Result
 
@@ -100,19 +100,24 @@ def case_name(peer: Peer, group: str) -> str:
     return f"{peer.name}: {group}"
 
 
+def reason_of(error: Exception) -> str:
+    """Why a program has failed, in one line."""
+    if isinstance(error, subprocess.TimeoutExpired):
+        return f"did not end within {error.timeout:g} s"
+    errors = (error.stderr or "") if isinstance(error, subprocess.CalledProcessError) else ""
+    lines = (errors.strip() or str(error) or repr(error)).splitlines()
+    # Python prints the message after the stack, and the other languages before it.
+    return lines[-1 if "Traceback" in errors else 0]
+
+
 def case(peer: Peer, group: str, measure: Callable[[Context], Result]) -> Case:
     """Makes the case of a store. If a round fails, its result has only `failure`, the reason."""
 
     def attempt(context: Context) -> Result:
         try:
             return measure(context)
-        except subprocess.TimeoutExpired:
-            return {"failure": f"did not end within {syncs.TIMEOUT_SECONDS} s"}
-        except subprocess.CalledProcessError as error:
-            errors = error.stderr or ""
-            lines = errors.strip().splitlines() or [str(error)]
-            # Python prints the message after the stack, and the other languages before it.
-            return {"failure": lines[-1 if "Traceback" in errors else 0]}
+        except subprocess.SubprocessError as error:
+            return {"failure": reason_of(error)}
 
     return Case(case_name(peer, group), attempt, group)
 

@@ -199,7 +199,7 @@ def against_lines(rows: list[Row]) -> Iterator[list[str]]:
     for row in rows:
         if other := row.get("against"):
             both = [*reached(row["value"], row["unit"]), *reached(other["value"], row["unit"])]
-            yield [row["name"], *both, judged(other)]
+            yield [row["name"], *both, judged(other) if "speed" in other else ""]
 
 
 def all_lines(rows: list[Row]) -> Iterator[list[str]]:

@@ -14,11 +14,13 @@ import pytest
 
 import cairnlog
 from harness.build_outputs import CHECKOUT, built
+from harness.systems import shared_library
 
 sys.path.insert(0, str(CHECKOUT / "bench"))
 
 import counts
 from suite import (
+    against,
     calls,
     cases,
     device,
@@ -253,13 +255,20 @@ def test_the_report_names_a_missing_library_and_a_missing_device(
     assert wear.cases(context) == []
 
 
+def other_checkout(other: Path) -> Path:
+    """A checkout whose files are links to those of this one."""
+    (other / "target" / "release").mkdir(parents=True)
+    for output in built("cairnlog-bench").parent.iterdir():
+        (other / "target" / "release" / output.name).symlink_to(output)
+    (other / "python").mkdir()
+    for name in ("python/cairnlog", "include", "java"):
+        (other / name).symlink_to(CHECKOUT / name)
+    return other
+
+
 @pytest.mark.part("bench-smoke")
 def test_another_build_is_measured_with_its_own_package(tmp_path: Path) -> None:
-    other = tmp_path / "other"
-    (other / "target").mkdir(parents=True)
-    (other / "target" / "release").symlink_to(built("cairnlog-bench").parent)
-    (other / "python").mkdir()
-    (other / "python" / "cairnlog").symlink_to(CHECKOUT / "python" / "cairnlog")
+    other = other_checkout(tmp_path / "other")
     # Python runs this file when it starts with the other package.
     log = tmp_path / "started"
     (other / "python" / "sitecustomize.py").write_text(f"open({str(log)!r}, 'a').write('x')")
@@ -268,6 +277,34 @@ def test_another_build_is_measured_with_its_own_package(tmp_path: Path) -> None:
     for row in made["rows"]:
         assert row["against"]["rounds"] == 2 and row["against"]["value"] != row["value"]
     assert "| Other build |" in text and "* Not chosen: huey" in text
+
+
+@pytest.mark.part("bench-smoke")
+def test_another_build_runs_the_parts_in_c_and_java(tmp_path: Path) -> None:
+    other = other_checkout(tmp_path / "other")
+    made, text = run(tmp_path, "--only", "flushes", "costs", "wear", "--against", other, "--with")
+    assert [row["name"] for row in made["rows"] if "against" not in row] == []
+    assert "The other build" not in text
+
+
+@pytest.mark.part("bench-smoke")
+def test_the_report_names_a_part_that_another_build_cannot_run(tmp_path: Path) -> None:
+    other = other_checkout(tmp_path / "other")
+    (other / "target" / "release" / shared_library("cairnlog")).unlink()
+    made, text = run(tmp_path, "--only", "packs", "processes", "--against", other, "--with")
+    assert "* The other build cannot run the part `packs`. orders, single messages: " in text
+    assert "lacks these rows" not in text
+    for row in made["rows"]:
+        assert ("against" in row) == (row.get("table") != "packs")
+
+
+def test_a_figure_of_zero_has_no_ratio_and_a_lacking_row_is_named(tmp_path: Path) -> None:
+    other = against.OtherBuild(tmp_path, smoke_context(tmp_path), [])
+    idle = figures.row("idle", "written bytes", [0])
+    idle["against"] = other.comparison(idle, figures.row("idle", "written bytes", [4096]))
+    rows = [idle, figures.row("new work", "us", [1])]
+    assert [line[1::2] for line in report.against_lines(rows)] == [["0 bytes", "4,100 bytes", ""]]
+    assert other.remarks(rows) == ["The other build lacks these rows: new work."]
 
 
 @pytest.mark.parametrize(
