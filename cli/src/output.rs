@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::arguments::MessageShape;
 use crate::failure::{Failure, Outcome};
-use crate::record_json::MessageJson;
+use crate::message_json::MessageJson;
 use crate::sys::files;
 use crate::{printable, progress};
 
@@ -32,6 +32,8 @@ pub(crate) struct Output {
     columns: Option<&'static str>,
     is_terminal: bool,
     synced_bytes: u64,
+    /// The line of the last message. It is kept for its memory.
+    line: Vec<u8>,
 }
 
 /// Standard output, with the number of bytes that it has taken.
@@ -56,7 +58,13 @@ impl Output {
     pub(crate) fn new() -> Self {
         let stdout = Counted { stdout: io::stdout(), bytes: 0 };
         let writer = BufWriter::with_capacity(64 * 1024, stdout);
-        Self { writer, columns: None, is_terminal: io::stdout().is_terminal(), synced_bytes: 0 }
+        Self {
+            writer,
+            columns: None,
+            is_terminal: io::stdout().is_terminal(),
+            synced_bytes: 0,
+            line: Vec::new(),
+        }
     }
 
     /// Writes the only line of a command.
@@ -131,19 +139,27 @@ impl Output {
         body: &[u8],
     ) -> Outcome {
         if shape.json {
-            return self.json(&MessageJson::appended(record, body));
+            return self.message_json(&MessageJson::appended(record, body));
         }
-        let written = match &shape.format {
-            None => {
-                let body = self.shown(body);
-                self.writer.write_all(&body)
-            }
-            Some(template) => {
-                let line = template.line(record, body, |field| self.shown(field))?;
-                self.writer.write_all(&line)
-            }
+        let Some(template) = &shape.format else {
+            let body = self.shown(body);
+            return write_line(&mut self.writer, &body);
         };
-        written.and_then(|()| self.writer.write_all(b"\n")).map_err(|error| cannot_write(&error))
+        let mut line = std::mem::take(&mut self.line);
+        line.clear();
+        template.push_line(&mut line, record, body, |field| self.shown(field));
+        self.line = line;
+        write_line(&mut self.writer, &self.line)
+    }
+
+    /// Like [`Self::json`], for a message.
+    pub(crate) fn message_json(&mut self, message: &MessageJson<'_>) -> Outcome {
+        self.line.clear();
+        message.push_to(&mut self.line);
+        if self.is_terminal {
+            self.line = printable::json(&String::from_utf8_lossy(&self.line)).into_bytes();
+        }
+        write_line(&mut self.writer, &self.line)
     }
 
     /// Writes one JSON object and a newline.
@@ -178,6 +194,11 @@ impl Output {
         }
         Ok(())
     }
+}
+
+fn write_line(writer: &mut BufWriter<Counted>, line: &[u8]) -> Outcome {
+    let written = writer.write_all(line).and_then(|()| writer.write_all(b"\n"));
+    written.map_err(|error| cannot_write(&error))
 }
 
 fn cannot_write(error: &io::Error) -> Failure {

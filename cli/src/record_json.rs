@@ -3,15 +3,14 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use cairnlog::{PROPERTY_KEYS, PROPERTY_TAGS, PROPERTY_WAIT, PropertyIter, RecordView};
+use cairnlog::{PropertyIter, RecordView};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
 use crate::failure::report;
+use crate::message_json::push_host;
 
 /// A record, field by field.
 #[derive(Debug, Serialize)]
@@ -91,78 +90,6 @@ impl<'a> ListedBody<'a> {
     }
 }
 
-/// A message as `append --format jsonl` reads it, with its position in the store.
-#[derive(Debug, Serialize)]
-pub(crate) struct MessageJson<'a> {
-    physical_offset: u64,
-    topic: Cow<'a, str>,
-    queue_id: i32,
-    queue_offset: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    body: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    body_base64: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    tags: Option<Cow<'a, str>>,
-    keys: Vec<Cow<'a, str>>,
-    properties: BTreeMap<Cow<'a, str>, Cow<'a, str>>,
-    flag: i32,
-    sys_flag: i32,
-    born_timestamp: i64,
-    born_host: String,
-    store_timestamp: i64,
-    reconsume_times: i32,
-    prepared_transaction_offset: i64,
-    wait_store_ok: bool,
-    /// `append` skips such a record, so that a copy does not bring a deleted topic back.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) topic_deleted: bool,
-}
-
-impl<'a> MessageJson<'a> {
-    /// The copy of a record, with its stored body. A compressed one is never text.
-    pub(crate) fn stored(record: &RecordView<'a>) -> Self {
-        let text = str::from_utf8(record.body()).ok().filter(|_| !record.is_compressed());
-        Self { sys_flag: record.sys_flag(), ..Self::new(record, record.body(), text) }
-    }
-
-    /// The message with the body that was appended, which is `content`.
-    pub(crate) fn appended(record: &RecordView<'a>, content: &'a [u8]) -> Self {
-        Self::new(record, content, str::from_utf8(content).ok())
-    }
-
-    fn new(record: &RecordView<'a>, body: &[u8], text: Option<&'a str>) -> Self {
-        let mut properties = properties(record);
-        let tags = properties.remove(PROPERTY_TAGS);
-        properties.remove(PROPERTY_KEYS);
-        // Values other than "true" are removed, because the field `wait_store_ok` says the same.
-        let wait = properties.get(PROPERTY_WAIT).is_none_or(|wait| wait == "true")
-            || properties
-                .remove(PROPERTY_WAIT)
-                .is_some_and(|wait| wait.eq_ignore_ascii_case("true"));
-        Self {
-            topic_deleted: false,
-            physical_offset: record.physical_offset().get(),
-            topic: record.topic(),
-            queue_id: record.queue_id(),
-            queue_offset: record.queue_offset().get(),
-            body: text,
-            body_base64: text.is_none().then(|| STANDARD.encode(body)),
-            tags,
-            keys: record.keys(),
-            properties,
-            flag: record.flag(),
-            sys_flag: record.sys_flag_of_content(),
-            born_timestamp: record.born_timestamp_ms(),
-            born_host: host(record.born_host()),
-            store_timestamp: record.store_timestamp_ms(),
-            reconsume_times: record.reconsume_times(),
-            prepared_transaction_offset: record.prepared_transaction_offset(),
-            wait_store_ok: wait,
-        }
-    }
-}
-
 /// The names and values of the properties. If a name occurs twice, the last value counts.
 fn properties<'a>(record: &RecordView<'a>) -> BTreeMap<Cow<'a, str>, Cow<'a, str>> {
     PropertyIter::new(record.own_properties_raw())
@@ -170,16 +97,10 @@ fn properties<'a>(record: &RecordView<'a>) -> BTreeMap<Cow<'a, str>, Cow<'a, str
         .collect()
 }
 
-/// `address:port` as Java prints it. An IPv6 address is in brackets and has all eight groups. An
-/// IPv4 address that is mapped into IPv6 is printed as IPv4.
 fn host(address: SocketAddr) -> String {
-    match address.ip().to_canonical() {
-        IpAddr::V4(ip) => format!("{ip}:{}", address.port()),
-        IpAddr::V6(ip) => {
-            let groups: Vec<String> = ip.segments().iter().map(|g| format!("{g:x}")).collect();
-            format!("[{}]:{}", groups.join(":"), address.port())
-        }
-    }
+    let mut text = Vec::new();
+    push_host(&mut text, address);
+    String::from_utf8_lossy_owned(text)
 }
 
 /// Lower-case hex.

@@ -1,12 +1,11 @@
 //! The template of `--format`, such as `{topic}: {body}`.
 
 use std::borrow::Cow;
+use std::cell::LazyCell;
 
 use cairnlog::RecordView;
-use serde_json::Value;
 
-use crate::failure::Failure;
-use crate::record_json::MessageJson;
+use crate::message_json::MessageJson;
 
 /// The names that a template can have beside `body`: those of `--json`.
 const NAMES: [&str; 13] = [
@@ -63,39 +62,40 @@ impl Template {
         self.0.contains(&Part::Body)
     }
 
-    /// The line for a record. A field that the record does not have is empty. `show` gets each
-    /// field, but not the text of the template, which can have colours.
-    pub(crate) fn line(
+    /// Appends the line for a record. A field that the record does not have is empty. `show` gets
+    /// each field, but not the text of the template, which can have colours.
+    pub(crate) fn push_line(
         &self,
+        line: &mut Vec<u8>,
         record: &RecordView<'_>,
         body: &[u8],
         show: impl Fn(&[u8]) -> Cow<'_, [u8]>,
-    ) -> Result<Vec<u8>, Failure> {
-        let mut line = Vec::new();
-        let json = serde_json::to_value(MessageJson::appended(record, &[]));
-        let json = json.map_err(|error| Failure::failed("cannot print a message", error))?;
+    ) {
+        let message = LazyCell::new(|| MessageJson::appended(record, &[]));
         for part in &self.0 {
+            let start = line.len();
             match part {
-                Part::Text(text) => line.extend(text.as_bytes()),
-                Part::Body => line.extend(&*show(body)),
-                Part::Field(name) => line.extend(&*show(text_of(json.get(name)).as_bytes())),
+                Part::Text(text) => {
+                    line.extend_from_slice(text.as_bytes());
+                    continue;
+                }
+                Part::Body => line.extend_from_slice(body),
+                Part::Field(wanted) => message.for_each_field(
+                    #[inline(always)]
+                    |name, field| {
+                        if name == *wanted {
+                            field.push_text(line);
+                        }
+                    },
+                ),
                 Part::Property(name) => {
-                    line.extend(&*show(record.property(name).unwrap_or_default().as_bytes()));
+                    line.extend_from_slice(record.property(name).unwrap_or_default().as_bytes());
                 }
             }
+            if let Cow::Owned(shown) = show(&line[start..]) {
+                line.splice(start.., shown);
+            }
         }
-        Ok(line)
-    }
-}
-
-fn text_of(value: Option<&Value>) -> String {
-    match value {
-        None | Some(Value::Null) => String::new(),
-        Some(Value::String(text)) => text.clone(),
-        Some(Value::Array(values)) => {
-            values.iter().map(|value| text_of(Some(value))).collect::<Vec<_>>().join(" ")
-        }
-        Some(value) => value.to_string(),
     }
 }
 

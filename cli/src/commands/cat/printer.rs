@@ -4,8 +4,8 @@ use cairnlog::{MessageView, Topics};
 
 use crate::arguments::Cat;
 use crate::failure::{Failure, Outcome, report};
+use crate::message_json::MessageJson;
 use crate::output::Output;
-use crate::record_json::MessageJson;
 use crate::snapshot::{Found, Search, Snapshot, Wanted};
 
 /// Call this for a pack whose messages share one physical offset.
@@ -81,7 +81,7 @@ impl<'a> Printer<'a> {
         if shape.json {
             let mut json = MessageJson::stored(&record);
             json.topic_deleted = self.topics.as_ref().is_some_and(|it| it.has_deleted(&record));
-            return self.output.json(&json);
+            return self.output.message_json(&json);
         }
         match shape.body_of(&record) {
             Ok(body) => self.output.message(shape, &record, &body),

@@ -20,8 +20,8 @@ use super::search::{self, Limits};
 use super::site::{Answer, Asked, MAX_ROWS, Site};
 use crate::commands::steering::ANY_GROUP;
 use crate::failure::{Failure, Outcome};
+use crate::message_json::MessageJson;
 use crate::open;
-use crate::record_json::MessageJson;
 use crate::rocketmq::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::snapshot::{Snapshot, Wanted};
 
@@ -113,7 +113,7 @@ fn with_history_of(
         Err(error) => (None, Some(error.to_string())),
     };
     json!({
-        "message": MessageJson::stored(&message.record()),
+        "message": MessageJson::stored(&message.record()).to_value(),
         "id": message.offset_message_id(),
         "decompressed_base64": content.as_ref().map(|content| STANDARD.encode(&content.bytes)),
         "is_cut": content.is_some_and(|content| content.is_cut),
