@@ -30,6 +30,9 @@ pub(super) const LOG_DIRECTORY: &str = "commitlog";
 
 /// The number of bytes to read at once.
 const CHUNK_BYTES: u64 = 1 << 20;
+/// The device begins to write each part of this size while the next one is copied. It is a multiple
+/// of the largest folio, so that no later write touches a folio that is on its way.
+const WRITEBACK_BYTES: u64 = 8 << 20;
 /// How often to try to read the state files, if their writer replaces them in the meantime.
 const MAX_READINGS: u32 = 16;
 
@@ -75,6 +78,7 @@ pub(super) fn log(
             write(&head, from)?;
             position += head.len() as u64;
         }
+        let mut started_to = (from - file.start()).next_multiple_of(WRITEBACK_BYTES);
         while let Some(pin) = log.pin(position)
             && position < to
         {
@@ -84,6 +88,10 @@ pub(super) fn log(
             pin.check(bytes.len())?;
             log.passed_forwards(position..position + bytes.len() as u64);
             position += bytes.len() as u64;
+            if position - file.start() >= started_to + WRITEBACK_BYTES {
+                target.start_writeback(started_to..started_to + WRITEBACK_BYTES);
+                started_to += WRITEBACK_BYTES;
+            }
             progress(position - range.start);
         }
         if let Some((_, last)) = pending {

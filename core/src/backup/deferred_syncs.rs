@@ -95,7 +95,7 @@ impl Unsynced {
         if self.files.len() == MAX_UNSYNCED_FILES {
             self.sync_files();
         }
-        file.handle.start_writeback();
+        file.handle.start_writeback(0..u64::MAX);
         self.files.push(file.clone());
     }
 
@@ -239,6 +239,10 @@ impl DiskFile for DeferringFile {
     /// Not deferred, because on some systems the sync of a file does not cover its mapping.
     fn sync_range(&self, region: &Region, range: Range<usize>) -> io::Result<()> {
         self.file.handle.sync_range(region, range)
+    }
+
+    fn start_writeback(&self, range: Range<u64>) {
+        self.file.handle.start_writeback(range);
     }
 
     fn map(&self, size_bytes: usize, access: Access) -> io::Result<Region> {

@@ -25,9 +25,9 @@ use std::time::{Duration, Instant};
 
 use cairnlog_log::StoreCheckpoint;
 use cairnlog_log::internals::{
-    Beginning, Checkpoint, CheckpointFile, Notes, SavedOffsets, TOPIC_QUEUE_TABLE_FILE,
-    UNTRUSTED_CACHE, check_none_lost, has_queues, open_listed, paths_of, raise_durable_offset,
-    read_checkpoint, read_followers,
+    Beginning, Checkpoint, CheckpointFile, LastShutdown, Notes, SavedOffsets,
+    TOPIC_QUEUE_TABLE_FILE, UNTRUSTED_CACHE, check_none_lost, has_queues, open_listed, paths_of,
+    raise_durable_offset, read_checkpoint, read_followers,
 };
 
 use damage::Damage;
@@ -37,8 +37,9 @@ use destination::{Destination, Target};
 use crate::delivery::delay::DelayQuery;
 use crate::delivery::group::moves::Bookmark;
 use crate::files::clock::KnownClock;
-use crate::files::lock::AbortMarker;
+use crate::files::lock::{AbortMarker, is_locked};
 use crate::files::mapped::{MappedFileQueue, QueuePaths};
+use crate::indexes::index::{Index, IndexSettings};
 use crate::opening::Environment;
 use crate::options::{DamagePolicy, FlushMode, Preset, RetentionRule, StoreOptions, WhenFull};
 use crate::readable::StoreReader;
@@ -287,6 +288,9 @@ impl Backup<'_> {
         let mut bytes_copied = 0;
         if !target.is_older_copy && known.notes.is_some() {
             bytes_copied += copy::directories(&*deferred, store, &target.directory, &DERIVED)?;
+            if has_running_writer(store, &known, environment)? {
+                keep_copied_index(&mut known.fields, &target.directory, options);
+            }
         }
         let place = self.destination.empty_place(&target)?;
         bytes_copied += copy::timer(&*disk_of(&target), store, &place)?;
@@ -418,6 +422,28 @@ impl Backup<'_> {
         let checkpoint = Checkpoint { notes, ..Checkpoint::default() };
         Copy::begin(&self.environment.disk, self.destination.path(), checkpoint, file_bytes, None)
             .map(drop)
+    }
+}
+
+/// Whether a process has the store open, and no write to its files can have been lost.
+fn has_running_writer(store: &Path, known: &Checkpoint, environment: &Environment) -> Result<bool> {
+    let last = LastShutdown::look(&OsDisk, store, known, false, environment.boot_id)?;
+    Ok(last.same_boot() && is_locked(store))
+}
+
+/// Lets the checkpoint of a new copy cover all keys that were copied from a running writer.
+/// Otherwise opening the copy would build the newest file of the index again.
+///
+/// The writer writes entries, slots and header, and the backup reads them in the opposite order. So
+/// the copy is like a file after a kill. Opening still checks all its chains, and builds it again
+/// if one is broken.
+fn keep_copied_index(fields: &mut StoreCheckpoint, copy: &Path, options: &StoreOptions) {
+    let settings =
+        IndexSettings { slots: options.max_hash_slot_num, entries: options.max_index_num };
+    // Opening the copy reports an index that cannot be read.
+    let index = Index::open(Arc::new(OsDisk), copy, settings).ok();
+    if let Some(end_ms) = index.and_then(|index| index.end_ms()) {
+        fields.index_msg_timestamp_ms = fields.index_msg_timestamp_ms.max(end_ms);
     }
 }
 

@@ -1,6 +1,7 @@
-//! What a backup syncs, and how much of the key index it reads.
+//! What a backup syncs, and how much of the key index it reads and builds again.
 
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,12 +52,21 @@ impl Scene {
 
     /// Writes the copy through a `disk` that could sync its whole file system.
     fn back_up(&self, disk: &FaultDisk) -> Result<()> {
+        self.back_up_in(disk, Environment::of_this_machine())
+    }
+
+    fn back_up_in(&self, disk: &FaultDisk, environment: Environment) -> Result<()> {
         disk.identify_files();
         disk.sync_file_systems();
-        let environment =
-            Environment { disk: Arc::new(disk.clone()), ..Environment::of_this_machine() };
+        let environment = Environment { disk: Arc::new(disk.clone()), ..environment };
         let [store, copy] = ["store", "copy"].map(|name| self.path(name));
         copy_store(&store, &copy, &self.options, &environment, &mut |_, _| {}).map(drop)
+    }
+
+    /// The number of messages that the copy finds by their key.
+    fn keys_in_copy(&self) -> usize {
+        let copy = Store::open(self.path("copy"), &self.options).unwrap();
+        copy.query_key("t", "key", 0, i64::MAX, 9).unwrap().len()
     }
 
     /// Fails unless each file and directory of a new copy was synced after its last change.
@@ -187,4 +197,41 @@ fn a_copy_is_opened_without_reading_the_holes_of_its_index() {
     assert!((1..50).contains(&reads), "{reads}");
     let copy = Store::open(scene.path("copy"), &scene.options).unwrap();
     assert_eq!(copy.query_key("t", "key", 0, i64::MAX, 9).unwrap().len(), 2);
+}
+
+#[test]
+fn a_copy_keeps_the_index_of_a_running_writer() {
+    let scene = Scene::new();
+    let _store = scene.fill(3, 100);
+    let disk = FaultDisk::default();
+    scene.back_up(&disk).unwrap();
+    scene.assert_is_durable(&disk.made());
+    assert_eq!(disk.count(Call::Remove, "/index/"), 0);
+    assert_eq!(scene.keys_in_copy(), 3);
+}
+
+#[test]
+fn a_copy_builds_the_index_of_a_running_writer_again_if_a_chain_is_broken() {
+    let scene = Scene::new();
+    let _store = scene.fill(3, 100);
+    let [path] = paths_below(&scene.path("store/index")).try_into().unwrap();
+    // After the header and the slots, these are the last four bytes of the entry with number 2.
+    let link = 40 + 4 * u64::from(scene.options.max_hash_slot_num) + 3 * 20 - 4;
+    fs::File::options().write(true).open(path).unwrap().write_all_at(&[0; 4], link).unwrap();
+    let disk = FaultDisk::default();
+    scene.back_up(&disk).unwrap();
+    assert_eq!(disk.count(Call::Remove, "/index/"), 1);
+    assert_eq!(scene.keys_in_copy(), 3);
+}
+
+#[test]
+fn a_copy_builds_the_index_again_if_the_store_can_have_lost_writes() {
+    let scene = Scene::new();
+    let _store = scene.fill(3, 100);
+    let disk = FaultDisk::default();
+    scene
+        .back_up_in(&disk, Environment { boot_id: None, ..Environment::of_this_machine() })
+        .unwrap();
+    assert_eq!(disk.count(Call::Remove, "/index/"), 1);
+    assert_eq!(scene.keys_in_copy(), 3);
 }

@@ -256,9 +256,9 @@ pub trait DiskFile: Debug + Send + Sync {
     fn sync_to_device(&self, metadata: bool) -> io::Result<()> {
         if metadata { self.sync_all() } else { self.sync_data() }
     }
-    /// Starts to write the file to the device, so that its sync waits less. Does not wait. Pages
-    /// that are on the device already may leave the page cache.
-    fn start_writeback(&self) {}
+    /// Starts to write a range of the file to the device, so that its sync waits less. Does not
+    /// wait. Pages that are on the device already may leave the page cache.
+    fn start_writeback(&self, _range: Range<u64>) {}
     /// Sets the modification time to the current time. Writes through a mapping do not always
     /// change it, but copying tools compare it.
     fn touch(&self) -> io::Result<()> {
@@ -338,6 +338,9 @@ impl dyn DiskFile + '_ {
 
     /// Calls `take` with the parts of the first `length` bytes that contain data other than zeros,
     /// and with their offsets. Returns the number of bytes that it got.
+    ///
+    /// It reads in ascending order, and then once more what was added after the last part. So it
+    /// gets all that a writer has appended before it changed an earlier part.
     pub fn read_data(
         &self,
         length: u64,
@@ -345,7 +348,9 @@ impl dyn DiskFile + '_ {
     ) -> io::Result<u64> {
         let mut buffer = vec![0; ZEROS.len()];
         let mut read = 0;
-        for mut range in self.data_ranges(0..length)? {
+        let ranges = self.data_ranges(0..length)?;
+        let end = ranges.last().map_or(length, |last| last.end);
+        let mut read_range = |mut range: Range<u64>| {
             while range.start < range.end {
                 let wanted = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
                 let wanted = wanted.min(buffer.len());
@@ -361,6 +366,11 @@ impl dyn DiskFile + '_ {
                     break;
                 }
             }
+            io::Result::Ok(())
+        };
+        ranges.into_iter().try_for_each(&mut read_range)?;
+        if end < length {
+            self.data_ranges(end..length)?.into_iter().try_for_each(read_range)?;
         }
         Ok(read)
     }
@@ -419,6 +429,21 @@ mod tests {
         assert_eq!(again.kind(), io::ErrorKind::AlreadyExists);
         let nowhere = OsDisk.create(&directory.path().join("missing/0"), 100).unwrap_err();
         assert_eq!(nowhere.kind(), io::ErrorKind::NotFound);
+    }
+
+    #[test]
+    #[cfg_attr(any(not(target_os = "linux"), cairnlog_portable), ignore = "needs Linux: SEEK_DATA")]
+    fn a_copy_has_what_was_appended_while_it_read_an_earlier_part() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = OsDisk.create(&directory.path().join("file"), 16 << 20).unwrap();
+        file.write_all_at(b"head", 0).unwrap();
+        let mut parts = Vec::new();
+        let take = |_: &[u8], at| {
+            parts.push(at);
+            file.write_all_at(b"late", 8 << 20)
+        };
+        file.read_data(16 << 20, take).unwrap();
+        assert_eq!(parts, [0, 8 << 20]);
     }
 
     #[test]

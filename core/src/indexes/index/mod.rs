@@ -319,6 +319,13 @@ impl Index {
         newest.filter(|header| !header.is_empty()).map(|header| header.begin_ms)
     }
 
+    /// The store time of the last record that has a key in the files.
+    pub(crate) fn end_ms(&self) -> Option<i64> {
+        let files = self.files.read();
+        let mut headers = files.iter().rev().map(|file| file.header());
+        headers.find(|header| !header.is_empty()).map(|header| header.end_ms)
+    }
+
     /// The physical offset of the last record that has a key in the index, pending or not.
     pub(crate) fn end_offset(&self) -> Option<u64> {
         if let Some(last) = self.pending.read().keys().last() {

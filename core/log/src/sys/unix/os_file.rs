@@ -90,8 +90,8 @@ impl DiskFile for File {
         Os::sync_to_device(self, metadata)
     }
 
-    fn start_writeback(&self) {
-        Os::start_writeback(self);
+    fn start_writeback(&self, range: Range<u64>) {
+        Os::start_writeback(self, range);
     }
 
     fn touch(&self) -> io::Result<()> {

@@ -77,9 +77,9 @@ impl DiskFile for StoreFile {
         self.get()?.sync_to_device(metadata)
     }
 
-    fn start_writeback(&self) {
+    fn start_writeback(&self, range: Range<u64>) {
         if let Ok(file) = self.get() {
-            file.start_writeback();
+            file.start_writeback(range);
         }
     }
 

@@ -52,8 +52,12 @@ impl Kernel for Linux {
 
     /// This advice starts the writeback of dirty pages, and leaves them in the cache. Unlike
     /// `sync_file_range`, it is a call that each filter of system calls for a store allows.
-    fn start_writeback(file: &File) {
-        let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+    fn start_writeback(file: &File, range: Range<u64>) {
+        // The kernel takes a signed length.
+        let length = NonZeroU64::new(range.end.min(u64::MAX / 2).saturating_sub(range.start));
+        if length.is_some() {
+            let _ = rustix::fs::fadvise(file, range.start, length, rustix::fs::Advice::DontNeed);
+        }
     }
 
     /// `syncfs` reports failures since Linux 5.8.

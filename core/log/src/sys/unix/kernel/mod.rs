@@ -54,7 +54,7 @@ pub(in crate::sys) trait Kernel {
     /// Like [`Kernel::sync`], but the device may keep the data in its cache.
     fn sync_to_device(file: &File, metadata: bool) -> io::Result<()>;
     /// See `DiskFile::start_writeback`.
-    fn start_writeback(_file: &File) {}
+    fn start_writeback(_file: &File, _range: Range<u64>) {}
     /// Whether [`Kernel::sync_file_system`] exists, and reports each failure.
     fn can_sync_file_system() -> bool {
         false
