@@ -33,7 +33,10 @@ pub fn is_border(log: &MappedFileQueue, offset: u64) -> bool {
 /// The pack or inner batch that a physical offset is in, with its CRC not checked. `None` at a
 /// border.
 pub(crate) fn pack_around(log: &MappedFileQueue, offset: u64) -> Option<MessageView> {
-    let start = (!is_border(log, offset)).then(|| border_before(log, offset + 1).ok())??;
+    if offset == 0 || is_border(log, offset) {
+        return None;
+    }
+    let start = border_before(log, offset + 1).ok()?;
     find_at(log, start).filter(|stored| stored.record().is_pack())
 }
 

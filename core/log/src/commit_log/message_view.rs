@@ -16,6 +16,13 @@ thread_local! {
     pub static RECORDS_READ: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
 }
 
+/// Does nothing outside tests.
+#[inline(always)]
+pub(super) fn count_record_read() {
+    #[cfg(any(test, feature = "test-hooks"))]
+    RECORDS_READ.set(RECORDS_READ.get() + 1);
+}
+
 /// A message in the log, read without copying it.
 ///
 /// Its bytes stay readable while the view exists, also after the store was closed or retention
@@ -46,8 +53,7 @@ impl MessageView {
     #[inline(always)]
     #[doc(hidden)]
     pub fn new(pin: Pin, layout: RecordLayout) -> Self {
-        #[cfg(any(test, feature = "test-hooks"))]
-        RECORDS_READ.set(RECORDS_READ.get() + 1);
+        count_record_read();
         Self { pin, layout, decompressed: OnceLock::new() }
     }
 
@@ -269,8 +275,7 @@ impl<'a> BorrowedMessage<'a> {
     /// Makes a view show this message. Within one file, that needs no atomic operation.
     #[inline(always)]
     pub(super) fn overwrite(self, view: &mut MessageView) {
-        #[cfg(any(test, feature = "test-hooks"))]
-        RECORDS_READ.set(RECORDS_READ.get() + 1);
+        count_record_read();
         view.pin.move_to(self.pin);
         view.layout = self.layout;
         view.forget_decompressed();

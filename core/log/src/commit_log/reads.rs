@@ -63,6 +63,10 @@ fn walk_log(
     crc: CrcCheck,
     mut see: impl FnMut(&Pin, RecordLayout) -> bool,
 ) -> Result<PhysicalOffset> {
+    // A program that polls is mostly at the end of the log, and needs no scan there.
+    if from.get() == queue.committed().get() && from.get() >= queue.min_offset() {
+        return queue.check_has_file(from.get()).map(|()| from);
+    }
     let mut scan = open_scan(queue, from, crc)?;
     let mut end = None;
     loop {

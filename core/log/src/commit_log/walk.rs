@@ -21,6 +21,9 @@ pub(super) enum NoRecord {
     Unreadable(Error),
 }
 
+/// The result for a record, or the pin and the reason if there is none.
+type Found<R> = std::result::Result<R, Box<(Pin, NoRecord)>>;
+
 /// A position in a log, and the rest of its file.
 #[derive(Debug)]
 pub(super) struct Cursor {
@@ -46,33 +49,37 @@ impl Cursor {
         &mut self,
         pin: impl FnOnce(u64) -> Option<Pin>,
         take: impl FnOnce(&Pin, RecordLayout) -> R,
-    ) -> Option<std::result::Result<R, Box<(Pin, NoRecord)>>> {
-        Some(match self.peek(pin)? {
-            Ok(layout) => Ok(self.pass(layout, take)?),
+    ) -> Option<Found<R>> {
+        Some(match self.peek(pin, |_, _| ())? {
+            Ok((layout, ())) => Ok(self.pass(layout, take)?),
             Err(none) => Err(none),
         })
     }
 
-    /// The first half of [`Self::read`], which does not move.
+    /// The first half of [`Self::read`], which does not move. `test` gets the bytes from the record
+    /// on. Here, the compiler knows the layout of a usual record, and omits checks of bounds.
     #[inline(always)]
-    pub(super) fn peek(
+    pub(super) fn peek<T>(
         &mut self,
         pin: impl FnOnce(u64) -> Option<Pin>,
-    ) -> Option<std::result::Result<RecordLayout, Box<(Pin, NoRecord)>>> {
+        test: impl Fn(&[u8], RecordLayout) -> T,
+    ) -> Option<Found<(RecordLayout, T)>> {
         let at = self.position;
         if self.pin.is_none() {
             self.pin = pin(at);
         }
-        let rest = self.pin.as_mut()?;
-        let usual = parse_usual(rest.bytes(), at, self.crc);
-        let layout = match usual.filter(|layout| rest.is_intact(layout.size as usize)) {
-            Some(layout) => layout,
-            None => match read_any(rest, at, self.crc) {
-                Ok(layout) => layout,
-                Err(reason) => return Some(Err(Box::new((self.pin.take()?, reason)))),
-            },
-        };
-        Some(Ok(layout))
+        let rest = self.pin.as_ref()?;
+        let bytes = rest.bytes();
+        if let Some(layout) = parse_usual(bytes, at, self.crc) {
+            let tested = test(bytes, layout);
+            if rest.is_intact(layout.size as usize) {
+                return Some(Ok((layout, tested)));
+            }
+        }
+        Some(match read_any(rest, at, self.crc) {
+            Ok(layout) => Ok((layout, test(bytes, layout))),
+            Err(reason) => Err(Box::new((self.pin.take()?, reason))),
+        })
     }
 
     /// Begins at the record that [`Self::peek`] has found.

@@ -101,7 +101,7 @@ impl Selection {
     }
 
     /// Whether a stored record is wanted, apart from the key and the filter.
-    #[inline]
+    #[inline(always)]
     fn may_have(&self, record: &RecordView<'_>) -> bool {
         let has_topic = |topic: &String| record.topic_bytes() == topic.as_bytes();
         (self.topic.as_ref().is_none_or(has_topic) || self.is_stand_in(record))

@@ -212,9 +212,8 @@ impl Scan {
                 #[inline(always)]
                 |pin: &Pin, layout| {
                     let message = BorrowedMessage::new(pin, layout);
-                    let record = message.record();
                     if hidden.may_have(layout) && hidden.has(&message.record())
-                        || wanted.as_ref().is_some_and(|Wanted(is_wanted)| !is_wanted(&record))
+                        || wanted.as_ref().is_some_and(|Wanted(wants)| !wants(&message.record()))
                     {
                         return (Outcome::Unwanted, layout.size as usize);
                     }

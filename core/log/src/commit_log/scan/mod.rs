@@ -33,10 +33,11 @@ pub(crate) use self::reverse::open_reverse;
 pub(crate) use self::unpacking::{SelectPacked, Unpack};
 use self::unpacking::{Step, Unpacking};
 use super::lookup::not_a_record;
-use super::message_view::MessageView;
+use super::message_view::{MessageView, count_record_read, view};
 use super::presence::check_none_lost;
 use super::walk::{Cursor, NoRecord, defect_at};
 use crate::files::codec::RecordView;
+use crate::files::codec::pack::may_be_packed;
 use crate::files::codec::record::{CrcCheck, RecordLayout};
 use crate::files::mapped::{MappedFileQueue, Pin, Progress};
 use crate::runtime::error::{Error, Result};
@@ -283,9 +284,9 @@ impl Scan {
     }
 
     #[inline]
-    fn is_wanted(&self, message: &MessageView) -> bool {
-        !(self.hidden.may_have(message.layout()) && self.hidden.has(&message.record()))
-            && self.wanted.as_ref().is_none_or(|Wanted(is_wanted)| is_wanted(&message.record()))
+    fn is_wanted(&self, pin: &Pin, layout: RecordLayout) -> bool {
+        !(self.hidden.may_have(layout) && self.hidden.has(&view(pin, layout)))
+            && self.wanted.as_ref().is_none_or(|Wanted(is_wanted)| is_wanted(&view(pin, layout)))
     }
 
     /// The physical offset at which the scan continues. A new scan with the same options that
@@ -368,9 +369,11 @@ impl Scan {
     /// The next message that is wanted, after any damage that the scan skips.
     fn next_wanted(&mut self) -> Option<Result<MessageView>> {
         loop {
-            match self.step()? {
-                Ok(message) if self.is_wanted(&message) => return Some(Ok(message)),
-                Ok(_) => {}
+            match self.step_pinned()? {
+                Ok((pin, layout)) if self.is_wanted(&pin, layout) => {
+                    return Some(Ok(MessageView::new(pin, layout)));
+                }
+                Ok(_) => count_record_read(),
                 Err(error) => {
                     if let Err(error) = self.skip(error) {
                         return Some(Err(error));
@@ -386,8 +389,22 @@ impl Scan {
         if self.hidden.has(&message.record()) { self.next_wanted() } else { Some(Ok(message)) }
     }
 
-    fn step(&mut self) -> Option<Result<MessageView>> {
-        self.step_with(MessageView::holding, |_| None)
+    /// The next message of a scan that selects nothing and skips no damage.
+    fn next_of_all(&mut self) -> Option<Result<MessageView>> {
+        match self.step_pinned() {
+            Some(Ok((pin, layout))) if self.hidden.may_have(layout) => {
+                self.unless_hidden(MessageView::new(pin, layout)).or_else(|| self.next_after_sync())
+            }
+            Some(Ok((pin, layout))) => Some(Ok(MessageView::new(pin, layout))),
+            Some(Err(error)) => Some(Err(error)),
+            None => self.next_after_sync(),
+        }
+    }
+
+    /// Returns the parts of a view, because they stay in registers. A view would be copied.
+    #[inline(always)]
+    fn step_pinned(&mut self) -> Option<Result<(Pin, RecordLayout)>> {
+        self.step_with(|pin, layout| (pin.clone(), layout), |_| None)
     }
 
     /// Moves past the next message, and gives it to `take`. Returns damage as an error, also if the
@@ -423,10 +440,10 @@ impl Scan {
                 }
             }
             let queue = &self.queue;
-            let (pin, reason) = match self.cursor.peek(|at| queue.pin(at)) {
-                Some(Ok(layout)) => {
+            let (pin, reason) = match self.cursor.peek(|at| queue.pin(at), may_be_packed) {
+                Some(Ok((layout, may_be_packed))) => {
                     self.on_boundary = true;
-                    if self.unpacking.may_take(self.cursor.pin()?, layout) && self.enter_if_pack() {
+                    if self.unpacking.may_take(may_be_packed) && self.enter_if_pack() {
                         continue;
                     }
                     return self.cursor.pass(layout, &mut take).map(Ok);
@@ -460,7 +477,8 @@ impl Scan {
         if !self.unpacking.is_in_pack() {
             let Some(layout) = self.step_back()? else { return Ok(None) };
             let pin = self.reverse.as_ref().and_then(|reverse| reverse.pin());
-            let may_be_pack = pin.filter(|pin| self.unpacking.may_take(pin, layout));
+            let may_be_pack =
+                pin.filter(|pin| self.unpacking.may_take(may_be_packed(pin.bytes(), layout)));
             if !may_be_pack.is_some_and(|pin| self.unpacking.takes(pin, layout, &self.hidden)) {
                 let pin = self.reverse.as_ref().and_then(|reverse| reverse.pin());
                 return Ok(pin.map(|pin| Step::Message(pin, layout)));
@@ -561,13 +579,7 @@ impl Iterator for Scan {
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if self.wanted.is_none() && self.skipping.is_none() {
-            return match self.step() {
-                Some(Ok(message)) if self.hidden.may_have(message.layout()) => {
-                    self.unless_hidden(message).or_else(|| self.next_after_sync())
-                }
-                None => self.next_after_sync(),
-                other => other,
-            };
+            return self.next_of_all();
         }
         self.next_wanted().or_else(|| self.next_after_sync())
     }

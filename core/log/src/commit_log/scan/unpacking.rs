@@ -11,7 +11,6 @@ use super::hidden::Hidden;
 use crate::commit_log::lookup::{no_record_begins, pack_around};
 use crate::commit_log::message_view::view;
 use crate::files::codec::RecordView;
-use crate::files::codec::pack::may_be_packed;
 use crate::files::codec::record::{CrcCheck, Parsed, RecordLayout, parse};
 use crate::files::codec::unpack::Pack;
 use crate::files::mapped::Pin;
@@ -82,8 +81,8 @@ pub(super) enum Step<'a> {
 impl Unpacking {
     /// False for most records that [`Self::takes`] leaves alone.
     #[inline(always)]
-    pub(super) fn may_take(&self, pin: &Pin, layout: RecordLayout) -> bool {
-        may_be_packed(pin.bytes(), layout) || self.mode == Unpack::All
+    pub(super) fn may_take(&self, may_be_packed: bool) -> bool {
+        may_be_packed || self.mode == Unpack::All
     }
 
     /// Keeps a stored record if the scan's next steps must unpack it.

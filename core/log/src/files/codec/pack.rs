@@ -156,7 +156,7 @@ pub(crate) fn may_be_packed(record: &[u8], layout: RecordLayout) -> bool {
     // The lengths of the topic and the properties follow even the shortest body.
     let start = layout.body_start as usize;
     let first = record.get(start..start + 4).and_then(<[u8]>::first_chunk);
-    first.is_some_and(|size| (1..=layout.body_bytes).contains(&u32::from_be_bytes(*size)))
+    first.is_some_and(|size| u32::from_be_bytes(*size).wrapping_sub(1) < layout.body_bytes)
         || layout.sys_flag & (sys_flag::COMPRESSED | sys_flag::INNER_BATCH) != 0
 }
 

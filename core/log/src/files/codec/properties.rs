@@ -549,10 +549,12 @@ fn number_of(digits: &[u8]) -> Option<u32> {
     if is_wrong || !ninth.is_ascii_digit() || !tenth.is_ascii_digit() {
         return None;
     }
-    let twos = (ones + (ones >> 8) * 10) & 0x00FF_00FF_00FF_00FF;
-    let fours = (twos + (twos >> 16) * 100) & 0x0000_FFFF_0000_FFFF;
-    let high = u64::from(ninth - b'0') + u64::from(tenth - b'0') * 10;
-    u32::try_from((fours & 0xFFFF) + (fours >> 32) * 10_000 + high * 100_000_000).ok()
+    // With the most significant digit in the lowest lane, one product joins each pair of lanes.
+    let join = |lanes: u64, factor: u64, bits: u32| lanes.wrapping_mul(factor << bits | 1) >> bits;
+    let twos = join(ones.swap_bytes(), 10, 8) & 0x00FF_00FF_00FF_00FF;
+    let fours = join(twos, 100, 16) & 0x0000_FFFF_0000_FFFF;
+    let high = u64::from(ninth & 0x0F) + u64::from(tenth & 0x0F) * 10;
+    u32::try_from(join(fours, 10_000, 32) + high * 100_000_000).ok()
 }
 
 /// Looks for a damaged record CRC at the end of the properties. `Some(Some(checksum))` if exactly

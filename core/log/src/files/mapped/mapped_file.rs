@@ -629,8 +629,8 @@ impl Pin {
     /// a page.
     #[inline(always)]
     pub(crate) fn fetch_ahead(&self, count: usize) {
-        let start = self.range.start.saturating_add(FETCH_DISTANCE_BYTES);
-        let end = start.saturating_add(count.min(FETCH_MOST_BYTES)).min(self.range.end);
+        let start = self.range.start + FETCH_DISTANCE_BYTES;
+        let end = (start + count.min(FETCH_MOST_BYTES)).min(self.range.end);
         fetch(&self.file.region, start..end);
     }
 
