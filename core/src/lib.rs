@@ -123,7 +123,7 @@ pub use cairnlog_log::{
     OnDamage, Pending, RecoveryReport, RemovedFiles, Scan, ScanOptions, StoreCheckpoint,
 };
 #[doc(hidden)]
-pub use cairnlog_log::{BorrowedMessage, Filled, FirstMessage, SavePosition, Sink};
+pub use cairnlog_log::{BorrowedMessage, Filled, FirstMessage, SavePosition, Sink, Stretch};
 
 pub use backup::{BackupReport, backup, backup_with_progress};
 pub use cairnlog_log::internals::{Entries, LogEntry};

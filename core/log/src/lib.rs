@@ -174,7 +174,7 @@ pub use checkpoint::StoreCheckpoint;
 pub use commit_log::recover::RecoveryReport;
 pub use commit_log::{Batch, MessageView, Scan};
 #[doc(hidden)]
-pub use commit_log::{BorrowedMessage, Filled, FirstMessage, SavePosition, Sink};
+pub use commit_log::{BorrowedMessage, Filled, FirstMessage, SavePosition, Sink, Stretch};
 pub use files::codec::batch::encode_batch_item;
 pub use files::codec::batch_encoder::encode_batch;
 pub use files::codec::properties::{

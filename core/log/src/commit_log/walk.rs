@@ -101,6 +101,12 @@ impl Cursor {
         }
         Some(taken)
     }
+
+    /// Moves past records that the caller has read from [`Self::pin`].
+    pub(super) fn advance(&mut self, size_bytes: usize) {
+        self.position += size_bytes as u64;
+        self.pin.take_if(|rest| !rest.advance(size_bytes));
+    }
 }
 
 /// Reads the record at the beginning of a pin, or finds out why there is none.

@@ -1,7 +1,8 @@
 //! The iterator over the log. It reads forwards here, and backwards in `reverse.rs`. `skipping.rs`
 //! passes damage, `jumps.rs` passes what an index leaves out, `unpacking.rs` takes packs apart, and
-//! `batches.rs` gives many messages at once to the bindings. `hidden.rs` says which records are no
-//! messages. `syncs.rs` asks for syncs, and `commit.rs` saves the position under a name.
+//! `batches.rs` and `stretches.rs` give many messages at once to the bindings. `hidden.rs` says
+//! which records are no messages. `syncs.rs` asks for syncs, and `commit.rs` saves the position
+//! under a name.
 //!
 //! The position of its cursor is a *border*: an offset at which a record begins or ends, or a file.
 //! The offset of the scan can also be that of a message inside a pack.
@@ -13,6 +14,7 @@ mod jumps;
 mod locator;
 mod reverse;
 mod skipping;
+mod stretches;
 mod syncs;
 mod unpacking;
 
@@ -30,6 +32,7 @@ pub use self::locator::{Direction, Locator};
 pub(crate) use self::locator::{Either, LEAST_CREDIT_BYTES};
 use self::reverse::Reverse;
 pub(crate) use self::reverse::open_reverse;
+pub use self::stretches::Stretch;
 pub(crate) use self::unpacking::{SelectPacked, Unpack};
 use self::unpacking::{Step, Unpacking};
 use super::lookup::not_a_record;
@@ -426,7 +429,8 @@ impl Scan {
             let (pin, reason) = match self.cursor.peek(|at| queue.pin(at)) {
                 Some(Ok(layout)) => {
                     self.on_boundary = true;
-                    if self.unpacking.may_take(self.cursor.pin()?, layout) && self.enter_if_pack() {
+                    let record = self.cursor.pin()?.bytes();
+                    if self.unpacking.may_take(record, layout) && self.enter_if_pack() {
                         continue;
                     }
                     return self.cursor.pass(layout, &mut take).map(Ok);
@@ -460,7 +464,7 @@ impl Scan {
         if !self.unpacking.is_in_pack() {
             let Some(layout) = self.step_back()? else { return Ok(None) };
             let pin = self.reverse.as_ref().and_then(|reverse| reverse.pin());
-            let may_be_pack = pin.filter(|pin| self.unpacking.may_take(pin, layout));
+            let may_be_pack = pin.filter(|pin| self.unpacking.may_take(pin.bytes(), layout));
             if !may_be_pack.is_some_and(|pin| self.unpacking.takes(pin, layout, &self.hidden)) {
                 let pin = self.reverse.as_ref().and_then(|reverse| reverse.pin());
                 return Ok(pin.map(|pin| Step::Message(pin, layout)));

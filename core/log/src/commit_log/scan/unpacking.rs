@@ -82,8 +82,8 @@ pub(super) enum Step<'a> {
 impl Unpacking {
     /// False for most records that [`Self::takes`] leaves alone.
     #[inline(always)]
-    pub(super) fn may_take(&self, pin: &Pin, layout: RecordLayout) -> bool {
-        may_be_packed(pin.bytes(), layout) || self.mode == Unpack::All
+    pub(super) fn may_take(&self, record: &[u8], layout: RecordLayout) -> bool {
+        may_be_packed(record, layout) || self.mode == Unpack::All
     }
 
     /// Keeps a stored record if the scan's next steps must unpack it.

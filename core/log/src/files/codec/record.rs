@@ -536,15 +536,18 @@ pub fn parse(
 #[inline(always)]
 pub fn parse_usual(bytes: &[u8], physical_offset: u64, crc: CrcCheck) -> Option<RecordLayout> {
     let layout = usual_layout(bytes, physical_offset)?;
-    if crc == CrcCheck::Skip {
-        return Some(layout);
-    }
-    let record = bytes.get(..layout.size as usize)?;
-    let is_right = match appended_record_crc(record.get(layout.properties_start as usize..)?) {
+    (crc == CrcCheck::Skip || has_right_crc(bytes, layout)).then_some(layout)
+}
+
+/// Whether the usual record at the beginning of `bytes` passes [`CrcCheck::Verify`].
+#[inline(always)]
+pub(crate) fn has_right_crc(bytes: &[u8], layout: RecordLayout) -> bool {
+    let Some(record) = bytes.get(..layout.size as usize) else { return false };
+    let Some(properties) = record.get(layout.properties_start as usize..) else { return false };
+    match appended_record_crc(properties) {
         Some(stored) => stored == masked_crc(&record[..record.len() - RECORD_CRC_BYTES]),
         None => verify_crc(bytes, &{ layout }).is_ok(),
-    };
-    is_right.then_some(layout)
+    }
 }
 
 /// The layout of a usual record, which is complete, V1, and has IPv4 hosts. Nearly all records are

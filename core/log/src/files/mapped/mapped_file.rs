@@ -629,7 +629,13 @@ impl Pin {
     /// a page.
     #[inline(always)]
     pub(crate) fn fetch_ahead(&self, count: usize) {
-        let start = self.range.start.saturating_add(FETCH_DISTANCE_BYTES);
+        self.fetch_ahead_of(0, count);
+    }
+
+    /// The same for a caller that has already read the first `passed` bytes of the pin.
+    #[inline(always)]
+    pub(crate) fn fetch_ahead_of(&self, passed: usize, count: usize) {
+        let start = self.range.start.saturating_add(passed + FETCH_DISTANCE_BYTES);
         let end = start.saturating_add(count.min(FETCH_MOST_BYTES)).min(self.range.end);
         fetch(&self.file.region, start..end);
     }

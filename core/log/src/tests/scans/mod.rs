@@ -6,6 +6,7 @@ mod jumps;
 mod model;
 mod own_sync;
 mod reverse;
+mod stretches;
 mod times;
 
 use super::scene::Scene;

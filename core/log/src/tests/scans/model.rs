@@ -17,8 +17,8 @@ use crate::test_hooks::{SEGMENT, eventually};
 use crate::tests::scene::Scene;
 use crate::types::names::BLOCK_INDEX_DIRECTORY;
 use crate::{
-    Compression, EncodedBatch, Filter, FirstMessage, FlushMode, Log, Message, OnDamage,
-    ReadableLog, RecordView, Result, Scan, ScanOptions, Sink, Status, encode_batch,
+    Compression, CopiedRecord, EncodedBatch, Filter, FirstMessage, FlushMode, Log, Message,
+    OnDamage, ReadableLog, RecordView, Result, Scan, ScanOptions, Sink, Status, encode_batch,
 };
 
 /// Half of the messages have the first one.
@@ -351,7 +351,7 @@ impl World {
 type Reader = fn(&mut Scan, usize, &mut Vec<Id>) -> Result<u64>;
 
 /// The ways in which programs and bindings take the messages of a scan.
-const READERS: [Reader; 4] = [
+const READERS: [Reader; 5] = [
     |scan, count, found| {
         for message in scan.take(count) {
             found.push(id_of(message?.record()));
@@ -387,6 +387,18 @@ const READERS: [Reader; 4] = [
             true
         });
         scan.read_ahead(FirstMessage::Search, 100 * count, sink)?;
+        Ok(scan.offset().get())
+    },
+    |scan, count, found| {
+        let Some(first) = scan.next().transpose()? else { return Ok(scan.offset().get()) };
+        found.push(id_of(first.record()));
+        let mut copied = Vec::new();
+        scan.copy_stretch(2000 * count, usize::MAX, &mut |bytes, _| copied = bytes.to_vec());
+        let mut rest = copied.as_slice();
+        while let Some(size) = rest.first_chunk() {
+            let bytes = rest.split_off(..u32::from_be_bytes(*size) as usize).unwrap();
+            found.push(id_of(CopiedRecord::new(bytes).unwrap().record()));
+        }
         Ok(scan.offset().get())
     },
 ];
