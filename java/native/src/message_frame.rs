@@ -13,6 +13,8 @@ use crate::wire::{Reader, utf8};
 
 /// The size of the numbers at the beginning of each message.
 const HEAD_BYTES: usize = 72;
+/// Few messages have more keys, or more properties.
+const INLINE_ITEMS: usize = 4;
 
 /// Whether to use the topic of a message. A prepared queue has its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,18 +23,53 @@ pub(crate) enum UseTopic {
     No,
 }
 
+/// A list that allocates only for more than [`INLINE_ITEMS`].
+#[derive(Default)]
+struct SmallList<T> {
+    first: [T; INLINE_ITEMS],
+    count: usize,
+    /// All items, if there are more than `first` takes.
+    all: Vec<T>,
+}
+
+impl<T: Copy> SmallList<T> {
+    /// Replaces the items with those of a request. Their number comes first.
+    #[inline(always)]
+    fn read<'a>(
+        &mut self,
+        reader: &mut Reader<'a>,
+        read_item: impl Fn(&mut Reader<'a>) -> Result<T>,
+    ) -> Result<()> {
+        self.count = reader.length()?;
+        if let Some(items) = self.first.get_mut(..self.count) {
+            for item in items {
+                *item = read_item(reader)?;
+            }
+        } else {
+            self.all = (0..self.count).map(|_| read_item(reader)).collect::<Result<_>>()?;
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn items(&self) -> &[T] {
+        self.first.get(..self.count).unwrap_or(&self.all)
+    }
+}
+
 /// The lists that a message borrows in addition to the request.
 #[derive(Default)]
 pub(crate) struct Lists<'a> {
-    keys: Vec<&'a str>,
-    properties: Vec<(&'a str, &'a str)>,
+    keys: SmallList<&'a str>,
+    properties: SmallList<(&'a str, &'a str)>,
 }
 
 impl Lists<'_> {
     /// Sets the keys and properties of the message.
+    #[inline]
     pub(crate) fn lend<'b>(&'b self, message: &mut Message<'b>) {
-        message.keys = &self.keys;
-        message.properties = &self.properties;
+        message.keys = self.keys.items();
+        message.properties = self.properties.items();
     }
 }
 
@@ -85,12 +122,8 @@ pub(crate) fn read_message<'a>(
     if i32_at(68) != 0 {
         add_rule_and_compression(message, i32_at(68))?;
     }
-    for _ in 0..reader.length()? {
-        lists.keys.push(reader.text()?);
-    }
-    for _ in 0..reader.length()? {
-        lists.properties.push((reader.text()?, reader.text()?));
-    }
+    lists.keys.read(reader, Reader::text)?;
+    lists.properties.read(reader, |reader| Ok((reader.text()?, reader.text()?)))?;
     message.body = reader.bytes()?;
     Ok(())
 }
@@ -117,14 +150,14 @@ pub(crate) fn with_messages<T>(
     take: impl FnOnce(&[Message<'_>]) -> T,
 ) -> Result<T> {
     let mut reader = Reader::new(request);
-    let mut messages = Vec::new();
-    let mut lists = Vec::new();
-    for _ in 0..reader.length()? {
-        let mut message = NO_MESSAGE;
-        let mut own = Lists::default();
-        read_message(&mut reader, UseTopic::Yes, &mut message, &mut own)?;
-        messages.push(message);
-        lists.push(own);
+    // Each message has a head, so a wrong number reserves no more than the request can fill.
+    let count = reader.length()?;
+    let capacity = count.min(request.len() / HEAD_BYTES);
+    let mut messages = Vec::with_capacity(capacity);
+    let mut lists = Vec::with_capacity(capacity);
+    for _ in 0..count {
+        let message = messages.push_mut(NO_MESSAGE);
+        read_message(&mut reader, UseTopic::Yes, message, lists.push_mut(Lists::default()))?;
     }
     reader.finish()?;
     for (message, own) in messages.iter_mut().zip(&lists) {
@@ -149,10 +182,10 @@ pub(crate) fn encode_batch_items<'local>(
     let mut encoder = BatchEncoder::exact(shared);
     for _ in 0..reader.length()? {
         let mut message = NO_MESSAGE;
-        lists.keys.clear();
-        lists.properties.clear();
         read_message(&mut reader, UseTopic::Yes, &mut message, &mut lists)?;
-        encoder.add(&Message { keys: &lists.keys, properties: &lists.properties, ..message })?;
+        let mut message = message;
+        lists.lend(&mut message);
+        encoder.add(&message)?;
     }
     reader.finish()?;
     Ok(env.byte_array_from_slice(encoder.batch().items)?)

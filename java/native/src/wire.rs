@@ -50,6 +50,7 @@ impl<'a> Reader<'a> {
         self.take(length)
     }
 
+    #[inline(always)]
     pub(crate) fn text(&mut self) -> Result<&'a str> {
         utf8(self.bytes()?)
     }
@@ -74,7 +75,19 @@ impl<'a> Reader<'a> {
     }
 }
 
+/// Most texts are short and ASCII. To check only for that takes a fraction of the time.
+#[inline]
+#[allow(unsafe_code, reason = "no stable function turns ASCII into text without a second check")]
 pub(crate) fn utf8(bytes: &[u8]) -> Result<&str> {
+    if bytes.is_ascii() {
+        // SAFETY: ASCII is UTF-8.
+        return Ok(unsafe { std::str::from_utf8_unchecked(bytes) });
+    }
+    any_utf8(bytes)
+}
+
+#[inline(never)]
+fn any_utf8(bytes: &[u8]) -> Result<&str> {
     std::str::from_utf8(bytes).map_err(|_| Error::new(Status::InvalidArgument, "text is not UTF-8"))
 }
 

@@ -1,6 +1,9 @@
 package io.cairnlog;
 
+import java.lang.invoke.MethodHandles;
+import java.lang.invoke.VarHandle;
 import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
@@ -17,10 +20,15 @@ public final class EncodedBatch {
   /** The bytes of an item beside its body and its properties. */
   private static final int ITEM_HEAD_BYTES = 22;
 
+  private static final int FLAG_AT = 12;
+
   /** Where an item has the size of its body, which the body follows. */
   private static final int BODY_SIZE_AT = 16;
 
   private static final int BODY_AT = BODY_SIZE_AT + 4;
+
+  private static final VarHandle INT =
+      MethodHandles.byteArrayViewVarHandle(int[].class, ByteOrder.BIG_ENDIAN);
 
   private final Message shared;
   private final int minBytes;
@@ -94,36 +102,51 @@ public final class EncodedBatch {
       bytes += item.bodyBytes();
     }
     byte[] frames = encodeWithoutBodies(shared, samples);
-    ByteBuffer sizes = ByteBuffer.wrap(frames);
-    for (int sample = 0, at = 0; at < frames.length; sample++, at += sizes.getInt(at)) {
-      bytes += (long) repeats[sample] * sizes.getInt(at);
+    for (int sample = 0, at = 0; at < frames.length; sample++, at += intAt(frames, at)) {
+      bytes += (long) repeats[sample] * intAt(frames, at);
     }
-    ByteBuffer encoded = ByteBuffer.allocate(arrayLength(bytes));
+    byte[] encoded = new byte[arrayLength(bytes)];
+    int size = 0;
     int sample = 0;
     int at = 0;
     for (Message item : items) {
-      int frameBytes = sizes.getInt(at);
-      encoded.putInt(frameBytes + item.bodyBytes()).put(frames, at + 4, BODY_SIZE_AT - 4);
-      item.writeBody(encoded.putInt(item.bodyBytes()));
-      encoded.put(frames, at + BODY_AT, frameBytes - BODY_AT);
+      size = writeItem(frames, at, item, encoded, size);
       if (--repeats[sample] == 0) {
         sample++;
-        at += frameBytes;
+        at += intAt(frames, at);
       }
     }
-    return encoded.array();
+    return encoded;
+  }
+
+  /** Copies an item that has no body, and adds that of a message. Returns the index after it. */
+  private static int writeItem(byte[] frames, int at, Message message, byte[] to, int index) {
+    int frameBytes = intAt(frames, at);
+    int bodyBytes = message.bodyBytes();
+    INT.set(to, index, frameBytes + bodyBytes);
+    INT.set(to, index + FLAG_AT, intAt(frames, at + FLAG_AT));
+    INT.set(to, index + BODY_SIZE_AT, bodyBytes);
+    message.copyBody(to, index + BODY_AT);
+    // Without properties, only zeros follow the body, and the array has these already.
+    if (frameBytes > ITEM_HEAD_BYTES) {
+      System.arraycopy(frames, at + BODY_AT, to, index + BODY_AT + bodyBytes, frameBytes - BODY_AT);
+    }
+    return index + frameBytes + bodyBytes;
+  }
+
+  private static int intAt(byte[] items, int index) {
+    return (int) INT.get(items, index);
   }
 
   private static byte[] encodeWithoutBodies(Message shared, List<Message> items) {
-    ByteBuffer noBody = ByteBuffer.allocate(0);
-    long bytes = shared.encodedBytes(noBody) + 4;
+    long bytes = shared.encodedBytes(0) + Integer.BYTES;
     for (Message item : items) {
-      bytes += item.encodedBytes(noBody);
+      bytes += item.encodedBytes(0);
     }
     ByteBuffer request = Wire.reader(new byte[arrayLength(bytes)]);
-    shared.writeWithBody(request, noBody);
+    shared.writeWithoutBody(request);
     request.putInt(items.size());
-    items.forEach(item -> item.writeWithBody(request, noBody));
+    items.forEach(item -> item.writeWithoutBody(request));
     return Native.encodeBatchItems(request.array());
   }
 
@@ -165,11 +188,11 @@ public final class EncodedBatch {
   }
 
   long encodedBytes() {
-    return shared.encodedBytes(ByteBuffer.wrap(items()));
+    return shared.encodedBytes(items().length);
   }
 
   void write(ByteBuffer to) {
-    shared.writeWithBody(to, ByteBuffer.wrap(items()));
+    shared.writeWithBody(to, items());
   }
 
   @Override

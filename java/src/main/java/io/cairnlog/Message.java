@@ -4,10 +4,8 @@ import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.time.Instant;
-import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collection;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -27,13 +25,19 @@ public final class Message {
   /** Messages without a body, whose encoded fields later ones of their topic share. */
   private static final Message[] EMPTY = new Message[64];
 
+  private static final byte[] NO_BODY = {};
+
   private final String topic;
   private final int queueId;
-  /** Null if the message has nothing but a {@link #plainBody}. */
-  private final @Nullable ByteBuffer body;
 
-  /** The body of a message that {@link #of} has made of an array or a text, or else null. */
-  final byte @Nullable [] plainBody;
+  /** The body, unless that is an {@link #array}. */
+  private final @Nullable ByteBuffer buffer;
+
+  /** The body, if the program has given an array or a text. */
+  private final byte @Nullable [] array;
+
+  /** Whether {@link #of} has made the message, so that it has only a topic and a body. */
+  private final boolean isPlain;
 
   /** Everything except the body, encoded for the engine. */
   private final byte[] head;
@@ -43,26 +47,29 @@ public final class Message {
   private Message(Builder builder) {
     topic = builder.topic;
     queueId = builder.queueId;
-    body = builder.body;
-    plainBody = null;
+    buffer = builder.buffer;
+    array = builder.array;
+    isPlain = false;
     head = builder.encodeHead();
     waitStoreOk = builder.waitStoreOk;
   }
 
-  private Message(Message like, @Nullable ByteBuffer body, byte @Nullable [] plainBody) {
-    topic = like.topic;
-    queueId = like.queueId;
-    this.body = body;
-    this.plainBody = plainBody;
-    head = like.head;
-    waitStoreOk = like.waitStoreOk;
+  private Message(Message empty, @Nullable ByteBuffer buffer, byte @Nullable [] array) {
+    topic = empty.topic;
+    queueId = empty.queueId;
+    this.buffer = buffer;
+    this.array = array;
+    isPlain = true;
+    head = empty.head;
+    waitStoreOk = empty.waitStoreOk;
   }
 
   private Message(Message like, int queueId) {
     topic = like.topic;
     this.queueId = queueId;
-    body = like.body;
-    plainBody = like.plainBody;
+    buffer = like.buffer;
+    array = like.array;
+    isPlain = false;
     head = like.head.clone();
     waitStoreOk = like.waitStoreOk;
     Wire.reader(head).putInt(queueId);
@@ -86,16 +93,21 @@ public final class Message {
     return Arrays.equals(head, other.head);
   }
 
-  void writeBody(ByteBuffer to) {
-    if (body == null) {
-      to.put(plainBody);
+  /** Returns the body if it is an array, and the message has no other fields. */
+  byte @Nullable [] plainBody() {
+    return isPlain ? array : null;
+  }
+
+  void copyBody(byte[] to, int index) {
+    if (buffer == null) {
+      System.arraycopy(array, 0, to, index, array.length);
     } else {
-      to.put(body.duplicate());
+      buffer.get(0, to, index, buffer.limit());
     }
   }
 
   int bodyBytes() {
-    return body == null ? plainBody.length : body.remaining();
+    return buffer == null ? array.length : buffer.limit();
   }
 
   private static Message plain(String topic, byte[] body) {
@@ -119,7 +131,7 @@ public final class Message {
    * @param body the body, at least 1 byte; not copied
    */
   public static Builder builder(String topic, byte[] body) {
-    return new Builder(topic, ByteBuffer.wrap(body));
+    return new Builder(topic, null, Objects.requireNonNull(body, "body"));
   }
 
   /**
@@ -131,7 +143,7 @@ public final class Message {
    *     of the buffer does not change
    */
   public static Builder builder(String topic, ByteBuffer body) {
-    return new Builder(topic, body.slice());
+    return new Builder(topic, body.slice(), null);
   }
 
   /**
@@ -142,7 +154,7 @@ public final class Message {
    * @param body the body, at least 1 character, stored as UTF-8
    */
   public static Builder builder(String topic, String body) {
-    return new Builder(topic, ByteBuffer.wrap(Wire.utf8(body)));
+    return new Builder(topic, null, Wire.utf8(body));
   }
 
   /**
@@ -152,7 +164,7 @@ public final class Message {
    *     {@code |}
    */
   public static Builder builder(String topic) {
-    return new Builder(topic, ByteBuffer.allocate(0));
+    return new Builder(topic, null, NO_BODY);
   }
 
   /**
@@ -195,7 +207,7 @@ public final class Message {
 
   /** Returns a read-only view of the body. */
   public ByteBuffer body() {
-    return bodyBuffer().asReadOnlyBuffer();
+    return (buffer == null ? ByteBuffer.wrap(array) : buffer).asReadOnlyBuffer();
   }
 
   /** Returns whether an append waits for its sync, as {@link Builder#waitStoreOk} has set. */
@@ -203,44 +215,40 @@ public final class Message {
     return waitStoreOk;
   }
 
-  private ByteBuffer bodyBuffer() {
-    return body == null ? ByteBuffer.wrap(plainBody) : body;
-  }
-
   /** The number of bytes that {@link #write} writes. */
   long encodedBytes() {
-    return body == null ? (long) head.length + 4 + plainBody.length : encodedBytes(body);
+    return encodedBytes(bodyBytes());
   }
 
-  /** The number of bytes that {@link #writeWithBody} writes. */
-  long encodedBytes(ByteBuffer otherBody) {
-    return (long) head.length + 4 + otherBody.remaining();
+  /** The same with a body of another size. */
+  long encodedBytes(int bodyBytes) {
+    return (long) head.length + Integer.BYTES + bodyBytes;
   }
 
   /** Writes the message in the format that message_frame.rs reads. */
   void write(ByteBuffer to) {
-    if (body == null) {
-      to.put(head).putInt(plainBody.length).put(plainBody);
-    } else {
-      writeWithBody(to, body);
+    if (buffer == null) {
+      writeWithBody(to, array);
+      return;
     }
+    int length = buffer.limit();
+    int begin = to.put(head).putInt(length).position();
+    to.put(begin, buffer, 0, length).position(begin + length);
   }
 
   /** Writes the message with another body. */
-  void writeWithBody(ByteBuffer to, ByteBuffer otherBody) {
-    int length = otherBody.remaining();
-    to.put(head).putInt(length);
-    if (otherBody.hasArray()) {
-      // Copy from the array. Copying from the buffer needs a duplicate, to keep its position.
-      to.put(otherBody.array(), otherBody.arrayOffset() + otherBody.position(), length);
-    } else {
-      to.put(otherBody.duplicate());
-    }
+  void writeWithBody(ByteBuffer to, byte[] otherBody) {
+    to.put(head).putInt(otherBody.length).put(otherBody);
+  }
+
+  /** Writes the message with an empty body. */
+  void writeWithoutBody(ByteBuffer to) {
+    to.put(head).putInt(0);
   }
 
   @Override
   public String toString() {
-    return "Message[topic=" + topic + ", bodySizeBytes=" + bodyBuffer().remaining() + "]";
+    return "Message[topic=" + topic + ", bodySizeBytes=" + bodyBytes() + "]";
   }
 
   /** How a job relates to earlier ones. message_frame.rs knows the order of the constants. */
@@ -253,12 +261,19 @@ public final class Message {
 
   /** Builds a {@link Message}. For one thread at a time. */
   public static final class Builder {
+    /** The size of the numbers before the topic. The last is the length of the born host. */
+    private static final int NUMBERS_BYTES = 76;
+
+    /** The fields of a message that an append accepts are smaller. */
+    private static final int MAX_RESERVED_BYTES = 1 << 20;
+
     private final String topic;
-    private final ByteBuffer body;
+    private final @Nullable ByteBuffer buffer;
+    private final byte @Nullable [] array;
     private int queueId = ANY_QUEUE;
     private String tag;
     private List<String> keys = List.of();
-    private final Map<String, String> properties = new LinkedHashMap<>();
+    private final PropertyList properties = new PropertyList();
     private int flag;
     private int sysFlag;
     private long bornTimestampMs = Long.MIN_VALUE;
@@ -275,9 +290,10 @@ public final class Message {
     private boolean waitStoreOk = true;
     private Compression compression = Compression.NONE;
 
-    private Builder(String topic, ByteBuffer body) {
+    private Builder(String topic, @Nullable ByteBuffer buffer, byte @Nullable [] array) {
       this.topic = Objects.requireNonNull(topic, "topic");
-      this.body = body;
+      this.buffer = buffer;
+      this.array = array;
     }
 
     /**
@@ -310,7 +326,8 @@ public final class Message {
      * @param keys the keys, not empty and without spaces
      */
     public Builder keys(String... keys) {
-      return keys(Arrays.asList(keys));
+      this.keys = List.of(keys);
+      return this;
     }
 
     /**
@@ -593,8 +610,18 @@ public final class Message {
       return new Message(this);
     }
 
+    /** Returns the size of the head, if its texts are ASCII and it has no born host. */
+    private int minHeadBytes() {
+      long bytes = NUMBERS_BYTES + Wire.minBytes(topic) + Wire.minBytes(tag);
+      bytes += Wire.minBytes(uniqueKey) + Integer.BYTES + properties.minBytes();
+      for (int index = 0; index < keys.size(); index++) {
+        bytes += Wire.minBytes(keys.get(index));
+      }
+      return (int) Math.min(bytes, MAX_RESERVED_BYTES);
+    }
+
     private byte[] encodeHead() {
-      Wire.Writer writer = new Wire.Writer();
+      Wire.Writer writer = new Wire.Writer(minHeadBytes());
       writer.putInt(queueId).putInt(flag).putInt(sysFlag).putInt(reconsumeTimes);
       writer.putInt(waitStoreOk ? 1 : 0).putLong(preparedTransactionOffset);
       writer.putLong(bornTimestampMs).putInt(delayLevel);
@@ -606,15 +633,11 @@ public final class Message {
         writer.putBytes(bornHost.getAddress().getAddress()).putInt(bornHost.getPort());
       }
       writer.putText(topic).putOptionalText(tag).putOptionalText(uniqueKey);
-      writer.putAll(keys, keys.size(), key -> key);
-      List<String> pairs = new ArrayList<>(properties.size() * 2);
-      properties.forEach(
-          (name, value) -> {
-            pairs.add(name);
-            pairs.add(value);
-          });
-      writer.putInt(properties.size());
-      pairs.forEach(writer::putText);
+      writer.putInt(keys.size());
+      for (int index = 0; index < keys.size(); index++) {
+        writer.putText(keys.get(index));
+      }
+      properties.write(writer);
       return writer.toBytes();
     }
   }

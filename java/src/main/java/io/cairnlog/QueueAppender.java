@@ -49,7 +49,8 @@ public final class QueueAppender extends NativeHandle {
           ? Appending.append(store, message, this::appendOnLentThread)
           : Appending.appendAndPark(store, message, this::submit);
     }
-    return message.plainBody == null ? appendEncoded(message) : appendPlain(message.plainBody);
+    byte[] plainBody = message.plainBody();
+    return plainBody == null ? appendEncoded(message) : appendPlain(plainBody);
   }
 
   private void appendOnLentThread(long scratch, int length, int capacity) {

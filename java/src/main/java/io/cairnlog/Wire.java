@@ -1,10 +1,13 @@
 package io.cairnlog;
 
+import java.lang.invoke.MethodHandles;
+import java.lang.invoke.VarHandle;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.nio.charset.StandardCharsets;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -18,6 +21,11 @@ import java.util.function.Function;
  * Text and bytes follow their length as an int. wire.rs is the engine's side.
  */
 final class Wire {
+  private static final VarHandle INT =
+      MethodHandles.byteArrayViewVarHandle(int[].class, ByteOrder.LITTLE_ENDIAN);
+  private static final VarHandle LONG =
+      MethodHandles.byteArrayViewVarHandle(long[].class, ByteOrder.LITTLE_ENDIAN);
+
   private Wire() {}
 
   static ByteBuffer reader(byte[] bytes) {
@@ -112,56 +120,81 @@ final class Wire {
     return text.getBytes(StandardCharsets.UTF_8);
   }
 
-  /** Writes to an array that grows. For requests that need not be as fast as an append. */
-  static final class Writer {
-    private ByteBuffer buffer = ByteBuffer.allocate(256).order(ByteOrder.LITTLE_ENDIAN);
+  /** Returns how many bytes a text or its absence takes, if the text is ASCII. */
+  static long minBytes(@Nullable String text) {
+    return Integer.BYTES + (text == null ? 0L : text.length());
+  }
 
-    private ByteBuffer room(int bytes) {
-      if (buffer.remaining() < bytes) {
-        int capacity = Math.max(buffer.capacity() * 2, buffer.position() + bytes);
-        ByteBuffer larger = ByteBuffer.allocate(capacity).order(ByteOrder.LITTLE_ENDIAN);
-        buffer.flip();
-        buffer = larger.put(buffer);
+  /** Writes to an array that grows. */
+  static final class Writer {
+    /** For a longer text, the JDK's encoder is faster, although it allocates an array. */
+    private static final int MAX_SHORT_TEXT_CHARS = 32;
+
+    private byte[] bytes;
+    private int size;
+
+    Writer() {
+      this(256);
+    }
+
+    /** If this is the size of what it writes, it allocates only one array. */
+    Writer(int capacity) {
+      bytes = new byte[capacity];
+    }
+
+    private void reserve(int more) {
+      if (bytes.length - size < more) {
+        bytes = Arrays.copyOf(bytes, Math.max(2 * bytes.length, Math.addExact(size, more)));
       }
-      return buffer;
     }
 
     Writer putInt(int value) {
-      room(4).putInt(value);
+      reserve(Integer.BYTES);
+      INT.set(bytes, size, value);
+      size += Integer.BYTES;
       return this;
     }
 
     Writer putLong(long value) {
-      room(8).putLong(value);
+      reserve(Long.BYTES);
+      LONG.set(bytes, size, value);
+      size += Long.BYTES;
       return this;
     }
 
     Writer putBytes(byte[] value) {
-      room(4 + value.length).putInt(value.length).put(value);
+      putInt(value.length).reserve(value.length);
+      System.arraycopy(value, 0, bytes, size, value.length);
+      size += value.length;
       return this;
     }
 
     Writer putText(String value) {
-      return putBytes(utf8(value));
+      int length = value.length();
+      if (length > MAX_SHORT_TEXT_CHARS) {
+        return putBytes(utf8(value));
+      }
+      reserve(Integer.BYTES + length);
+      byte[] to = bytes;
+      int begin = size + Integer.BYTES;
+      for (int index = 0; index < length; index++) {
+        char unit = value.charAt(index);
+        if (unit > 0x7F) {
+          return putBytes(utf8(value));
+        }
+        to[begin + index] = (byte) unit;
+      }
+      INT.set(to, size, length);
+      size = begin + length;
+      return this;
     }
 
     Writer putOptionalText(String value) {
       return value == null ? putInt(-1) : putText(value);
     }
 
-    <T> Writer putAll(Iterable<T> values, int count, Function<T, String> text) {
-      putInt(count);
-      for (T value : values) {
-        putText(text.apply(value));
-      }
-      return this;
-    }
-
     byte[] toBytes() {
-      byte[] bytes = new byte[buffer.position()];
-      buffer.flip();
-      buffer.get(bytes);
-      return bytes;
+      return size == bytes.length ? bytes : Arrays.copyOf(bytes, size);
     }
   }
 }
