@@ -9,6 +9,7 @@ use jni::errors::ErrorPolicy;
 use jni::errors::JniError::NoMemory;
 use jni::objects::{JByteArray, JObject, JString, JThrowable, JValue};
 use jni::refs::{LoaderContext, Reference};
+use jni::sys::{JNIEnv, JNINativeInterface__1_1};
 use jni::{Env, EnvUnowned, exceptions, jni_sig, jni_str};
 
 use crate::outcome::write_append_result;
@@ -135,17 +136,29 @@ fn throw(env: &mut Env<'_>, error: &Error, appended: &[AppendResult]) {
     }
 }
 
+/// The functions of JNI, without the checks of the crate `jni`.
+///
+/// # Safety
+///
+/// The environment must be that of this thread.
+#[allow(unsafe_code, reason = "the table of functions is behind two pointers")]
+#[inline]
+pub(crate) unsafe fn functions(env: *mut JNIEnv) -> &'static JNINativeInterface__1_1 {
+    // SAFETY: the caller guarantees that the environment is valid.
+    let table = unsafe { *env };
+    // SAFETY: the table of functions lives as long as the virtual machine.
+    let table = unsafe { &*table };
+    // SAFETY: each version of JNI has these functions.
+    unsafe { &table.v1_1 }
+}
+
 /// If the heap has no room for this error either, the virtual machine throws its own. The crate
 /// `jni` would clear that one, and the native method would seem to have succeeded.
 #[allow(unsafe_code, reason = "only the functions of JNI itself are sure to leave an exception")]
 fn throw_out_of_memory(env: &mut Env<'_>) {
     let raw = env.get_raw();
     // SAFETY: the environment is that of this thread.
-    let table = unsafe { *raw };
-    // SAFETY: the table of functions lives as long as the virtual machine.
-    let table = unsafe { &*table };
-    // SAFETY: each version of JNI has these functions.
-    let functions = unsafe { &table.v1_1 };
+    let functions = unsafe { functions(raw) };
     // SAFETY: no exception is pending, and the name ends with a zero.
     let class = unsafe { (functions.FindClass)(raw, c"java/lang/OutOfMemoryError".as_ptr()) };
     if !class.is_null() {

@@ -48,7 +48,7 @@ use crate::waits::*;
 
 /// Count this up when the bytes of a request or result change, or the meaning of an argument. A new
 /// method or a changed signature changes [`ABI_VERSION`] without it.
-const FORMAT_VERSION: u32 = 21;
+const FORMAT_VERSION: u32 = 22;
 
 /// The library and the Java package fit each other only if they have the same number.
 const ABI_VERSION: jint =
@@ -125,8 +125,8 @@ macro_rules! native {
     };
 }
 
-/// A native method that must be fast. It gets only numbers, and needs the virtual machine only to
-/// throw, so it runs without an environment. See [`boundary::without_env`].
+/// A native method that must be fast. It needs the wrappers of the crate `jni` only to throw, so it
+/// runs without an environment. See [`boundary::without_env`].
 macro_rules! hot_native {
     ($($signature:tt)*) => {
         Entry {
@@ -136,6 +136,7 @@ macro_rules! hot_native {
                     unsafe StoreHandle => long,
                     unsafe QueueHandle => long,
                     unsafe TailHandle => long,
+                    unsafe BatchHandle => long,
                     unsafe ScratchAddress => long,
                 },
                 static raw fn $($signature)*
@@ -334,7 +335,8 @@ const NATIVES: &[Entry] = &[
     native! {
         store_scan_records(
             store: StoreHandle, request: jbyte[], from: jlong, window_bytes: jint,
-            scratch: ScratchAddress, capacity: jint, takes_large: jboolean) -> jlong[]
+            scratch: ScratchAddress, capacity: jint, takes_large: jboolean, array: jbyte[]
+        ) -> jlong[]
     },
     native! {
         store_scan_batch(
@@ -525,7 +527,7 @@ const NATIVES: &[Entry] = &[
             queue: QueueHandle, scratch: ScratchAddress, length: jint, capacity: jint, token: jlong)
     },
     native! { encode_batch_items(request: jbyte[]) -> jbyte[] },
-    native! { batch_body(batch: BatchHandle, index: jint) -> jbyte[] },
+    hot_native! { batch_copy_body(batch: BatchHandle, index: jint, array: jbyte[]) },
     native! { batch_delivery_id(batch: BatchHandle, index: jint) -> jbyte[] },
     native! { batch_note_error(batch: BatchHandle, index: jint, error: jbyte[]) },
     native! {

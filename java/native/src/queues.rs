@@ -60,7 +60,7 @@ pub(crate) fn store_read<'local>(
 ) -> Outcome<JByteArray<'local>> {
     let request = env.convert_byte_array(&request)?;
     let request = read_request(&request)?;
-    Given::from(store.get()?.read(&request)?).give(env)
+    Given::from(store.get()?.read(&request)?).with_optional_handle().give(env)
 }
 
 pub(crate) fn store_query_key<'local>(
@@ -78,7 +78,7 @@ pub(crate) fn store_query_key<'local>(
     let max_messages = limit(reader.i32()?, "maxMessages of a query is negative")?;
     reader.finish()?;
     let messages = store.get()?.query_key(topic, key, begin_ms, end_ms, max_messages)?;
-    Given::looked_up(messages).give(env)
+    Given::looked_up(messages).with_optional_handle().give(env)
 }
 
 pub(crate) fn store_find_by_message_id<'local>(
@@ -91,7 +91,7 @@ pub(crate) fn store_find_by_message_id<'local>(
     let topic = text(env, &topic)?;
     let id = text(env, &id)?;
     let found = store.get()?.find_by_message_id(&topic, &id)?;
-    Given::looked_up(found.into_iter().collect()).give(env)
+    Given::looked_up(found.into_iter().collect()).with_optional_handle().give(env)
 }
 
 /// Returns the first queue offset and the end of a queue, or null if there is no such queue.

@@ -2,21 +2,21 @@
 //! pins for buffers that show a message body.
 #![allow(
     unsafe_code,
-    reason = "a direct buffer over a mapped body; the pin that Java keeps with it holds the file"
+    reason = "a direct buffer over a file that a pin holds, and a call of JNI without its wrapper"
 )]
 
 use cairnlog::{
     Delivery, Error, MessageView, PhysicalOffset, QueueBatch, ReadOutcome, ReadableStore, Result,
     Status,
 };
-use jni::Env;
 use jni::objects::{JByteArray, JByteBuffer, JClass};
 use jni::sys::{jint, jlong};
+use jni::{Env, EnvUnowned};
 
-use crate::boundary::Outcome;
+use crate::boundary::{self, Outcome};
 use crate::handle::{Handle, PinHandle, StoreHandle};
-use crate::records::{PREFIX_BYTES, write_record};
-use crate::values::{exception, physical_offset};
+use crate::records::{PREFIX_BYTES, is_copied_whole, write_record};
+use crate::values::{exception, physical_offset, set_bytes};
 use crate::wire::Writer;
 
 /// The size of the batch's handle, with which its description begins.
@@ -81,6 +81,8 @@ pub(crate) struct Given {
     next_offset: i64,
     min_offset: i64,
     max_offset: i64,
+    /// Whether Java gets a handle of the batch, which keeps its files mapped.
+    has_handle: bool,
 }
 
 impl From<QueueBatch> for Given {
@@ -91,6 +93,7 @@ impl From<QueueBatch> for Given {
             min_offset: batch.min_offset().to_i64(),
             max_offset: batch.max_offset().to_i64(),
             batch: Batch::Read(batch.into_messages()),
+            has_handle: true,
         }
     }
 }
@@ -106,6 +109,7 @@ impl Given {
             next_offset: NO_OFFSET,
             min_offset: NO_OFFSET,
             max_offset: NO_OFFSET,
+            has_handle: true,
         }
     }
 
@@ -135,7 +139,15 @@ impl Given {
             min_offset: store.min_offset().to_i64(),
             max_offset: store.max_offset().to_i64(),
             batch: Batch::Read(messages),
+            has_handle: true,
         }
+    }
+
+    /// Makes the handle 0 if Java gets all bodies. Java must then know the store, which pins a
+    /// message for a buffer, as it does for a scan.
+    pub(crate) fn with_optional_handle(self) -> Self {
+        let has_handle = !self.batch.messages().all(is_copied_whole);
+        Self { has_handle, ..self }
     }
 
     /// Gives the messages to Java as one array: the batch's handle, the result of the read, and the
@@ -150,7 +162,7 @@ impl Given {
         env: &mut Env<'local>,
         write_more: impl FnOnce(&mut Writer),
     ) -> Outcome<JByteArray<'local>> {
-        let Self { batch, outcome, next_offset, min_offset, max_offset } = self;
+        let Self { batch, outcome, next_offset, min_offset, max_offset, has_handle } = self;
         let count = batch.read().len() + batch.deliveries().len();
         let mut writer = Writer::with_capacity(HANDLE_BYTES + 48 + count * (PREFIX_BYTES + 256));
         writer.i64(0).i32(outcome).i64(next_offset).i64(min_offset).i64(max_offset);
@@ -168,8 +180,9 @@ impl Given {
         // The array is made before the batch becomes a handle. If the array cannot be made, nothing
         // leaks.
         let described = env.byte_array_from_slice(writer.as_slice())?;
-        let handle = Handle::give(batch).to_le_bytes().map(u8::cast_signed);
-        described.set_region(env, 0, &handle)?;
+        if has_handle {
+            set_bytes(env, &described, 0, &Handle::give(batch).to_le_bytes())?;
+        }
         Ok(described)
     }
 }
@@ -192,7 +205,7 @@ pub(crate) fn store_read_at<'local>(
     let offset = physical_offset(offset)?;
     let message = store.read_at(offset)?;
     let next_offset = message.record().end_offset();
-    Given::of_log(store, vec![message], next_offset).give(env)
+    Given::of_log(store, vec![message], next_offset).with_optional_handle().give(env)
 }
 
 pub(crate) fn store_read_log<'local>(
@@ -213,17 +226,30 @@ pub(crate) fn store_read_log<'local>(
     let max_bytes = limit(max_bytes)?;
     let batch = store.read_log(from, max_messages, max_bytes)?;
     let next_offset = batch.next_offset();
-    Given::of_log(store, batch.into_messages(), next_offset).give(env)
+    Given::of_log(store, batch.into_messages(), next_offset).with_optional_handle().give(env)
 }
 
-pub(crate) fn batch_body<'local>(
-    env: &mut Env<'local>,
+/// Copies the stored body of a message to an array of its size.
+pub(crate) fn batch_copy_body<'local>(
+    env: EnvUnowned<'local>,
     _class: JClass<'local>,
     batch: BatchHandle,
     index: jint,
-) -> Outcome<JByteArray<'local>> {
-    let message = batch.get()?.message(index)?;
-    Ok(env.byte_array_from_slice(message.record().body())?)
+    array: JByteArray<'local>,
+) {
+    let raw = env.as_raw();
+    boundary::without_env(env, || {
+        let body = batch.get()?.message(index)?.record().body();
+        let refused = || Error::new(Status::Internal, "the Java package passed no array");
+        let length = jint::try_from(body.len()).ok().filter(|_| !array.is_null());
+        let length = length.ok_or_else(refused)?;
+        // SAFETY: the environment is that of this call.
+        let copy = unsafe { boundary::functions(raw) }.SetByteArrayRegion;
+        // SAFETY: no exception is pending, the array is not null, and the body has this length. If
+        // the array is too small, the virtual machine copies nothing, and throws.
+        unsafe { copy(raw, array.as_raw(), 0, length, body.as_ptr().cast()) };
+        Ok(())
+    });
 }
 
 pub(crate) fn batch_note_error<'local>(

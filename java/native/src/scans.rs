@@ -17,7 +17,7 @@ use crate::kept_scans::KeptScans;
 use crate::queues::read_filter;
 use crate::reading::Given;
 use crate::records::{Filling, Stop, write_with_body};
-use crate::values::{long_array, physical_offset, window};
+use crate::values::{long_array, physical_offset, set_bytes, window};
 use crate::wire::{Reader, Writer};
 
 /// The most messages of a batch.
@@ -156,6 +156,9 @@ pub(crate) fn store_scan_release<'local>(
 
 /// Copies the next records to scratch memory. Returns the two borders of each range that it has
 /// skipped before them, or null if there is none.
+///
+/// `array` is null, or will get the records and is as large as the scratch memory. A long stretch
+/// then goes directly to its place there.
 #[expect(clippy::too_many_arguments, reason = "a call of Java passes them one by one")]
 pub(crate) fn store_scan_records<'local>(
     env: &mut Env<'local>,
@@ -167,10 +170,14 @@ pub(crate) fn store_scan_records<'local>(
     mut scratch: ScratchAddress,
     capacity: jint,
     takes_large: bool,
+    array: JByteArray<'local>,
 ) -> Outcome<JLongArray<'local>> {
     let mut filling = Filling::new(scratch.bytes(capacity)?, takes_large)?;
+    let mut copy_to_array =
+        |index, bytes: &[u8]| !array.is_null() && set_bytes(env, &array, index, bytes).is_ok();
     let progress = continue_scan(env, &store, &request, from, &mut |scan| {
-        let (stop, refused) = filling.put_scanned(scan, window(window_bytes))?;
+        let (stop, refused) =
+            filling.put_in_stretches(scan, window(window_bytes), &mut copy_to_array)?;
         if let Some(refused) = refused {
             scan.put_back(&refused);
         }

@@ -54,6 +54,19 @@ pub(crate) fn byte_array<'local>(
     Ok(env.byte_array_from_slice(writer.as_slice())?)
 }
 
+/// Copies bytes to a Java array. Fails if they do not fit.
+#[allow(unsafe_code, reason = "the bytes of Java have a sign")]
+pub(crate) fn set_bytes(
+    env: &Env<'_>,
+    array: &JByteArray<'_>,
+    index: usize,
+    bytes: &[u8],
+) -> Outcome<()> {
+    // SAFETY: both types have the same size and alignment, and each of their values is valid.
+    let signed = unsafe { std::slice::from_raw_parts(bytes.as_ptr().cast::<i8>(), bytes.len()) };
+    Ok(array.set_region(env, jint::try_from(index).unwrap_or(jint::MAX), signed)?)
+}
+
 /// Reads a text that Java passed on its own.
 pub(crate) fn text(env: &mut Env<'_>, bytes: &JByteArray<'_>) -> Outcome<String> {
     Ok(utf8(&env.convert_byte_array(bytes)?)?.to_owned())

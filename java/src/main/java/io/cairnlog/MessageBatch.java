@@ -1,5 +1,6 @@
 package io.cairnlog;
 
+import java.lang.ref.WeakReference;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
@@ -11,9 +12,9 @@ import java.util.List;
 /**
  * Messages that were read together.
  *
- * <p>A batch keeps its log files mapped until you close it or it is garbage collected. If retention
- * deletes such a file, the batch copies large bodies to the heap, and frees the disk space. A
- * buffer from {@link MessageView#bodyBuffer()} keeps its own file mapped.
+ * <p>A batch can keep its log files mapped until you close it or it is garbage collected. If
+ * retention deletes such a file, the batch copies large bodies to the heap, and frees the disk
+ * space. A buffer from {@link MessageView#bodyBuffer()} keeps its own file mapped.
  *
  * <p>The copy is made a second after the deletion, and all such copies take at most a quarter of
  * the heap. A delivery that you have neither acknowledged nor failed keeps its file.
@@ -28,6 +29,9 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
   /** The number of the oldest log file that it keeps mapped. */
   private final long file;
 
+  /** Null if the engine has a batch for this one. Otherwise all bodies are on the heap. */
+  final @Nullable WeakReference<ReadableStore> store;
+
   /** The deliveries whose attempts have not ended. Null unless a consumer got the messages. */
   private final @Nullable BitSet running;
 
@@ -36,8 +40,10 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
 
   private volatile boolean isClosed;
 
-  private MessageBatch(State state, ByteBuffer described) {
-    super(state);
+  private MessageBatch(
+      long handle, ByteBuffer described, @Nullable WeakReference<ReadableStore> store) {
+    super(handle == 0 ? State.RELEASED : new State(handle, Native::batchRelease, "batch"));
+    this.store = handle == 0 ? store : null;
     outcome = ReadOutcome.fromCode(described.getInt());
     nextOffset = described.getLong();
     minOffset = described.getLong();
@@ -52,7 +58,7 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
     int at = described.position();
     for (int index = 0; index < count; index++) {
       read.add(new MessageView(described.array(), at, this, index));
-      at = Records.end(described.array(), at);
+      at = Records.stretchEnd(described.array(), at);
     }
     described.position(at);
     messages = Collections.unmodifiableList(read);
@@ -63,11 +69,20 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
     return take(Wire.reader(given));
   }
 
+  /** The same for a batch that has no handle if it needs none. */
+  static MessageBatch take(byte[] given, ReadableStore from) {
+    return take(Wire.reader(given), from.weakly);
+  }
+
   /** Takes over a batch. Does not read the data after its messages. */
   static MessageBatch take(ByteBuffer described) {
-    MessageBatch batch =
-        new MessageBatch(new State(described.getLong(), Native::batchRelease, "batch"), described);
-    if (!batch.isEmpty()) {
+    return take(described, null);
+  }
+
+  private static MessageBatch take(
+      ByteBuffer described, @Nullable WeakReference<ReadableStore> store) {
+    MessageBatch batch = new MessageBatch(described.getLong(), described, store);
+    if (!batch.isEmpty() && !batch.isReleased()) {
       MappedFiles.add(batch.file, batch);
     }
     return batch;
@@ -194,7 +209,7 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
     for (int index = 0; index < size(); index++) {
       int at = index;
       if (!get(at).hasBody()) {
-        made.bodies[at] = callOr(batch -> Native.batchBody(batch, at), () -> null);
+        made.bodies[at] = callOr(batch -> bodyOf(batch, at), () -> null);
       }
       made.ids[at] = running == null ? null : deliveryId(at);
     }
@@ -210,7 +225,13 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
   }
 
   byte[] copyBody(int index) {
-    return callOr(batch -> Native.batchBody(batch, index), () -> copies().bodies[index].clone());
+    return callOr(batch -> bodyOf(batch, index), () -> copies().bodies[index].clone());
+  }
+
+  private byte[] bodyOf(long batch, int index) {
+    byte[] body = new byte[get(index).storedBodySize()];
+    Native.batchCopyBody(batch, index, body);
+    return body;
   }
 
   /** Returns a pin for the mapping of a message. 0 if the batch has given up its files. */

@@ -30,10 +30,8 @@ public final class MessageCursor implements AutoCloseable {
   private final @Nullable NativeHandle tail;
   private volatile boolean isClosed;
 
-  /** The index of the present record, or -1, and that of the next one. */
+  /** The index of the present record, or -1. */
   private int at = -1;
-
-  private int nextAt;
 
   /** A buffer over the array of the source. */
   private byte[] wrapped;
@@ -65,16 +63,13 @@ public final class MessageCursor implements AutoCloseable {
       throw NativeHandle.closed("cursor");
     }
     decompressed = null;
-    if (nextAt >= source.size) {
+    if (!source.hasRecord()) {
       at = -1;
-      boolean found = source.read(true);
-      nextAt = 0;
-      if (!found) {
+      if (!source.read(true)) {
         return false;
       }
     }
-    at = nextAt;
-    nextAt = Records.end(source.records, at);
+    at = source.take();
     return true;
   }
 
@@ -95,7 +90,7 @@ public final class MessageCursor implements AutoCloseable {
    * cursor of a queue, and otherwise a physical offset.
    */
   public long offset() {
-    return source.offset(nextAt);
+    return source.offset();
   }
 
   /** Like {@link LogScan#commit()}. It covers the present message. */
@@ -137,7 +132,8 @@ public final class MessageCursor implements AutoCloseable {
 
   private ByteBuffer decompressed() {
     if (decompressed == null) {
-      decompressed = new MessageView(source.records, at, source.store.weakly).bodyBuffer();
+      MessageView message = new MessageView(source.records, source.prefix, at, source.store.weakly);
+      decompressed = message.bodyBuffer();
     }
     return decompressed;
   }
@@ -156,11 +152,11 @@ public final class MessageCursor implements AutoCloseable {
   /** Returns the topic. Allocates only if it is another one than at the last call. */
   public String topic() {
     byte[] records = source.records;
-    int begin = Records.topicIndex(records, present());
-    int end = begin + Records.topicSize(records, at);
+    int begin = Records.topicIndex(records, source.prefix, present());
+    int end = begin + Records.topicSize(records, at, begin);
     if (!Arrays.equals(topicBytes, 0, topicBytes.length, records, begin, end)) {
       topicBytes = Arrays.copyOfRange(records, begin, end);
-      topic = Records.topic(records, at);
+      topic = Records.topic(records, source.prefix, at);
     }
     return topic;
   }
@@ -192,8 +188,8 @@ public final class MessageCursor implements AutoCloseable {
 
   /** Returns a copy of the message with all its fields, which stays valid. */
   public MessageView message() {
-    byte[] record = Arrays.copyOfRange(source.records, present(), nextAt);
-    return new MessageView(record, 0, source.store.weakly);
+    byte[] record = Records.copyOf(source.records, source.prefix, present());
+    return new MessageView(record, source.store.weakly);
   }
 
   /** Ends the use of the cursor, and releases its name. A second call does nothing. */

@@ -31,9 +31,10 @@ public final class MessageView {
   private static final List<String> NOT_FORWARDED =
       List.of("DELAY", "WAIT", "INNER_MULTI_QUEUE_OFFSET", "CAIRN_ERRORS");
 
-  /** The array with the record, and the index of its prefix. See {@link Records}. */
+  /** The array, and the indexes of the prefix and of the record. See {@link Records}. */
   private final byte[] records;
 
+  private final int prefix;
   private final int at;
 
   /** The batch and the index in it, or otherwise the store. They know the log file. */
@@ -64,31 +65,39 @@ public final class MessageView {
     }
   }
 
-  MessageView(byte[] records, int at, MessageBatch batch, int index) {
+  /** For a record that is a stretch of its own. */
+  MessageView(byte[] records, int prefix, MessageBatch batch, int index) {
     this.records = records;
-    this.at = at;
+    this.prefix = prefix;
+    this.at = prefix + Records.PREFIX_BYTES;
     this.batch = batch;
     this.index = index;
     this.store = null;
   }
 
   /** For a record that has its body. */
-  MessageView(byte[] records, int at, WeakReference<ReadableStore> store) {
+  MessageView(byte[] records, int prefix, int at, WeakReference<ReadableStore> store) {
     this.records = records;
+    this.prefix = prefix;
     this.at = at;
     this.batch = null;
     this.index = 0;
     this.store = store;
   }
 
+  /** For an array with one whole record. */
+  MessageView(byte[] records, WeakReference<ReadableStore> store) {
+    this(records, 0, Records.PREFIX_BYTES, store);
+  }
+
   /** Reads a message that is a part of a result. */
   static MessageView read(ByteBuffer from) {
-    return new MessageView(Wire.readBytes(from), 0, new WeakReference<>(null));
+    return new MessageView(Wire.readBytes(from), new WeakReference<>(null));
   }
 
   /** Returns whether the body was copied with the record. */
   boolean hasBody() {
-    return Records.hasBody(records, at);
+    return Records.hasBody(records, prefix, at);
   }
 
   private int intAt(int field) {
@@ -147,7 +156,7 @@ public final class MessageView {
     if (Records.isCompressed(records, at) || Records.isUnpacked(records, at) && !hasBody()) {
       return ByteBuffer.wrap(body()).asReadOnlyBuffer();
     }
-    long file = Records.longAt(records, at + Records.FILE);
+    long file = Records.file(records, prefix);
     ByteBuffer whole = FileBuffers.find(file);
     if (whole == null && Records.isUnpacked(records, at)) {
       ByteBuffer all = ByteBuffer.wrap(records).asReadOnlyBuffer();
@@ -156,16 +165,16 @@ public final class MessageView {
     if (whole == null && (whole = FileBuffers.add(file, pin(file))) == null) {
       return FileBuffers.copyOf(body());
     }
-    int begin = intAt(Records.INDEX_IN_FILE) + Records.bodyIndex(records, at) - at - Records.SIZE;
+    int begin = Records.indexInFile(records, prefix, Records.bodyIndex(records, at));
     return whole.slice(begin, storedBodySize());
   }
 
   /** Returns a pin for the mapping that had the record, or 0 if that is gone. */
   private long pin(long file) {
-    if (batch != null) {
+    if (batch != null && batch.store == null) {
       return batch.pin(index);
     }
-    ReadableStore opened = store.get();
+    ReadableStore opened = (batch == null ? store : batch.store).get();
     return opened == null
         ? 0
         : opened.callOr(pointer -> Native.storePin(pointer, physicalOffset(), file), () -> 0L);
@@ -213,10 +222,10 @@ public final class MessageView {
     }
     List<MessageView> messages = new ArrayList<>();
     WeakReference<ReadableStore> noStore = new WeakReference<>(null);
-    for (int next = 0; next < unpacked.length; next = Records.end(unpacked, next)) {
+    for (int next = 0; next < unpacked.length; next = Records.stretchEnd(unpacked, next)) {
       // A message that is kept must not keep the others.
-      byte[] own = Arrays.copyOfRange(unpacked, next, Records.end(unpacked, next));
-      messages.add(new MessageView(own, 0, noStore));
+      byte[] own = Arrays.copyOfRange(unpacked, next, Records.stretchEnd(unpacked, next));
+      messages.add(new MessageView(own, noStore));
     }
     return Collections.unmodifiableList(messages);
   }
@@ -228,10 +237,9 @@ public final class MessageView {
    */
   public byte[] record() {
     checkBatch();
-    int begin = at + Records.PREFIX_BYTES;
     int body = Records.bodyIndex(records, at);
     int afterBody = hasBody() ? body + storedBodySize() : body;
-    ByteBuffer whole = ByteBuffer.allocate(sizeBytes()).put(records, begin, body - begin);
+    ByteBuffer whole = ByteBuffer.allocate(sizeBytes()).put(records, at, body - at);
     return whole.put(storedBody()).put(records, afterBody, whole.remaining()).array();
   }
 
@@ -248,7 +256,7 @@ public final class MessageView {
 
   /** Returns the size of the record, in bytes. */
   public int sizeBytes() {
-    return intAt(Records.SIZE);
+    return Records.size(records, at);
   }
 
   /** Returns the magic number of the record: 0xDAA320A7 (V1) or 0xDAA320AB (V2). */
@@ -263,7 +271,7 @@ public final class MessageView {
 
   /** Returns the topic. */
   public String topic() {
-    return Records.topic(records, at);
+    return Records.topic(records, prefix, at);
   }
 
   /** Returns the queue of the topic. */
@@ -346,7 +354,14 @@ public final class MessageView {
 
   /** Returns the value of a property. Empty if there is none. */
   public Optional<String> property(String name) {
-    return Optional.ofNullable(decoded().stored.get(name));
+    return Optional.ofNullable(valueOf(name));
+  }
+
+  private @Nullable String valueOf(String name) {
+    int begin = Records.propertiesIndex(records, prefix, at);
+    return properties == null && StoredProperties.isSearchable(records, begin, name)
+        ? StoredProperties.search(records, begin, name)
+        : decoded().stored.get(name);
   }
 
   /**
@@ -370,7 +385,14 @@ public final class MessageView {
 
   /** Returns the keys, unmodifiable. */
   public List<String> keys() {
-    List<String> keys = new ArrayList<>(Arrays.asList(property("KEYS").orElse("").split(" ")));
+    String all = valueOf("KEYS");
+    if (all == null) {
+      return Collections.emptyList();
+    }
+    if (all.indexOf(' ') < 0) {
+      return Collections.singletonList(all);
+    }
+    List<String> keys = new ArrayList<>(Arrays.asList(all.split(" ")));
     keys.removeIf(String::isEmpty);
     return Collections.unmodifiableList(keys);
   }
@@ -387,7 +409,11 @@ public final class MessageView {
 
   private Properties decoded() {
     Properties known = properties;
-    return known != null ? known : (properties = new Properties(Records.properties(records, at)));
+    if (known == null) {
+      int begin = Records.propertiesIndex(records, prefix, at);
+      properties = known = new Properties(StoredProperties.all(records, begin));
+    }
+    return known;
   }
 
   private byte[] address(int host, int v6) {

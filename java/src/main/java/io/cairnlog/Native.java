@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 540099187;
+  static final int ABI_VERSION = 575867039;
 
   private Native() {}
 
@@ -145,7 +145,8 @@ final class Native {
       int windowBytes,
       long scratch,
       int capacity,
-      boolean takesLarge);
+      boolean takesLarge,
+      byte[] array);
 
   static native byte[] storeScanBatch(long store, byte[] request, long from, int windowBytes);
 
@@ -292,7 +293,7 @@ final class Native {
 
   static native byte[] encodeBatchItems(byte[] request);
 
-  static native byte[] batchBody(long batch, int index);
+  static native void batchCopyBody(long batch, int index, byte[] array);
 
   static native byte[] batchDeliveryId(long batch, int index);
 

@@ -16,11 +16,13 @@ abstract class NativeHandle implements AutoCloseable {
   static final Cleaner CLEANER = Cleaner.create();
 
   private final State state;
-  private final Cleaner.Cleanable cleanable;
+
+  /** Null for {@link State#RELEASED}. */
+  private final Cleaner.@Nullable Cleanable cleanable;
 
   NativeHandle(State state) {
     this.state = state;
-    this.cleanable = CLEANER.register(this, state);
+    this.cleanable = state == State.RELEASED ? null : CLEANER.register(this, state);
   }
 
   /** Begins a call and returns the address of the object. {@link #leave()} must follow. */
@@ -114,6 +116,13 @@ abstract class NativeHandle implements AutoCloseable {
    */
   static final class State implements Runnable {
     private static final long CLOSED = Long.MIN_VALUE;
+
+    /** For a handle that has no object of the engine. */
+    static final State RELEASED = new State(0, nothing -> {}, "handle");
+
+    static {
+      RELEASED.run();
+    }
 
     private final AtomicLong word = new AtomicLong();
     private final long pointer;

@@ -10,9 +10,6 @@ final class ReadAhead {
   private final RecordSource source;
   private final BooleanSupplier reads = this::has;
 
-  /** The index of the next record of the source. */
-  private int at;
-
   /** Messages with large bodies, and the index of the next one. */
   private List<MessageView> large = List.of();
 
@@ -23,20 +20,19 @@ final class ReadAhead {
   }
 
   long offset() {
-    return large.isEmpty() ? source.offset(at) : source.offsetOf(large.get(index));
+    return large.isEmpty() ? source.offset() : source.offsetOf(large.get(index));
   }
 
   /** Reads more if necessary. Returns whether there is a message. */
   boolean has() {
     source.checkOpen();
-    return at < source.size || !large.isEmpty() || readMore();
+    return source.hasRecord() || !large.isEmpty() || readMore();
   }
 
   private boolean readMore() {
     // The batch is empty if its first record has failed meanwhile. The next read reports that.
     do {
       boolean hasSmall = source.read(false);
-      at = 0;
       if (!source.isAtLarge) {
         return hasSmall;
       }
@@ -48,10 +44,9 @@ final class ReadAhead {
 
   /** Call this after {@link #has} has returned true. */
   MessageView take() {
-    if (at < source.size) {
-      MessageView message = new MessageView(source.records, at, source.store.weakly);
-      at = Records.end(source.records, at);
-      return message;
+    if (source.hasRecord()) {
+      int at = source.take();
+      return new MessageView(source.records, source.prefix, at, source.store.weakly);
     }
     MessageView message = large.get(index++);
     if (index == large.size()) {

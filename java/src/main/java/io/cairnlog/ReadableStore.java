@@ -118,7 +118,11 @@ public abstract class ReadableStore extends NativeHandle {
    * @throws CorruptionException if the record is damaged
    */
   public final MessageBatch readAt(long physicalOffset) {
-    return callBriefly(store -> MessageBatch.take(Native.storeReadAt(store, physicalOffset)));
+    return callBriefly(store -> take(Native.storeReadAt(store, physicalOffset)));
+  }
+
+  private MessageBatch take(byte[] given) {
+    return MessageBatch.take(given, this);
   }
 
   /**
@@ -132,8 +136,7 @@ public abstract class ReadableStore extends NativeHandle {
    * @throws CairnException as {@link #readAt}
    */
   public final MessageBatch readLog(long from, int maxMessages, int maxBytes) {
-    return callBriefly(
-        store -> MessageBatch.take(Native.storeReadLog(store, from, maxMessages, maxBytes)));
+    return callBriefly(store -> take(Native.storeReadLog(store, from, maxMessages, maxBytes)));
   }
 
   /**
@@ -219,7 +222,7 @@ public abstract class ReadableStore extends NativeHandle {
    */
   public final MessageBatch read(ReadRequest request) {
     byte[] encoded = request.toBytes();
-    return callBriefly(store -> MessageBatch.take(Native.storeRead(store, encoded)));
+    return callBriefly(store -> take(Native.storeRead(store, encoded)));
   }
 
   /**
@@ -308,7 +311,7 @@ public abstract class ReadableStore extends NativeHandle {
     Wire.Writer request = new Wire.Writer().putText(topic).putText(key);
     request.putLong(Wire.millisecond(from));
     request.putLong(Wire.millisecond(until)).putInt(maxMessages);
-    return call(store -> MessageBatch.take(Native.storeQueryKey(store, request.toBytes())));
+    return call(store -> take(Native.storeQueryKey(store, request.toBytes())));
   }
 
   /**
@@ -359,10 +362,7 @@ public abstract class ReadableStore extends NativeHandle {
   public final Optional<MessageView> findByMessageId(String topic, String id) {
     byte[] topicBytes = Wire.utf8(topic);
     byte[] idBytes = Wire.utf8(id);
-    MessageBatch found =
-        call(
-            store ->
-                MessageBatch.take(Native.storeFindByMessageId(store, topicBytes, idBytes)));
+    MessageBatch found = call(store -> take(Native.storeFindByMessageId(store, topicBytes, idBytes)));
     if (found.isEmpty()) {
       found.close();
       return Optional.empty();

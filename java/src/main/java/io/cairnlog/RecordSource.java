@@ -15,7 +15,7 @@ import java.util.function.LongConsumer;
  */
 final class RecordSource {
   /** The index of the records in scratch memory. See records.rs. */
-  private static final int HEAD_BYTES = 20;
+  private static final int HEAD_BYTES = 28;
 
   /** Why a read has stopped. See {@code Stop} in records.rs. */
   private static final int AT_LIMIT = 0;
@@ -31,6 +31,9 @@ final class RecordSource {
   private static final int FIRST_WINDOW_BYTES = 4 << 10;
 
   private static final int MAX_WINDOW_BYTES = 1 << 20;
+
+  /** A read that leaves less of its memory unused is full. The next one will probably be, too. */
+  private static final int MAX_UNUSED_BYTES = 2 << 10;
 
   final ReadableStore store;
   final Parking.Parked parked = new Parking.Parked();
@@ -62,10 +65,19 @@ final class RecordSource {
   /** Records that the engine has given, while the heap has no room for them. */
   private @Nullable Scratch filled;
 
-  /** The array that has got the last records, and their size. */
+  /** The array that has got the last records. */
   byte[] records = {};
 
-  int size;
+  /** The index of the prefix of the record that was taken last. See {@link Records}. */
+  int prefix;
+
+  /** The size of the records. */
+  private int size;
+
+  /** The index after the record that was taken last, and that after its stretch. */
+  private int next;
+
+  private int stretchEnd;
 
   /** Whether {@link #read} has stopped at once, at a record that only {@link #readLarge} takes. */
   boolean isAtLarge;
@@ -97,20 +109,39 @@ final class RecordSource {
     this.nextOffset = from;
   }
 
-  /** Returns the offset of the record at an index, or at which the next read begins. */
-  long offset(int at) {
-    if (at >= size) {
+  /** Returns whether the last read has a record that was not taken. */
+  boolean hasRecord() {
+    return next < size;
+  }
+
+  /** Moves past the next record, and returns its index. */
+  int take() {
+    int at = next;
+    if (at == stretchEnd) {
+      prefix = at;
+      stretchEnd = Records.stretchEnd(records, at);
+      at += Records.PREFIX_BYTES;
+    }
+    next = at + Records.size(records, at);
+    return at;
+  }
+
+  /** Returns the offset of the next record, or that at which the next read begins. */
+  long offset() {
+    if (!hasRecord()) {
       return nextOffset;
     }
+    int nextPrefix = next == stretchEnd ? next : prefix;
+    int at = next == stretchEnd ? next + Records.PREFIX_BYTES : next;
     if (queueTopic == null) {
       return isReverse() ? Records.reverseStart(records, at) : Records.physicalOffset(records, at);
     }
-    int begin = Records.topicIndex(records, at);
-    int end = begin + Records.topicSize(records, at);
+    int begin = Records.topicIndex(records, nextPrefix, at);
+    int end = begin + Records.topicSize(records, at, begin);
     if (Arrays.equals(queueTopicBytes, 0, queueTopicBytes.length, records, begin, end)) {
       return Records.queueOffset(records, at);
     }
-    return offsetOf(new MessageView(records, at, store.weakly));
+    return offsetOf(new MessageView(records, nextPrefix, at, store.weakly));
   }
 
   long offsetOf(MessageView message) {
@@ -231,12 +262,14 @@ final class RecordSource {
 
   /** Returns the capacity that the next record needs, if that is why none was copied. */
   private int copy(int capacity, boolean reuses) {
+    boolean wasFull = size > Scratch.MAX_KEPT_BYTES - MAX_UNUSED_BYTES;
+    size = 0;
+    next = 0;
+    stretchEnd = 0;
     if (filled == null && hasEnded()) {
-      size = 0;
       return 0;
     }
     if (scan != null && scan.options.unpacksAll()) {
-      size = 0;
       ScanReads.Unpacked unpacked = scan.unpack(nextOffset, windowBytes);
       records = unpacked.records;
       size = unpacked.size;
@@ -244,17 +277,20 @@ final class RecordSource {
       stop = unpacked.stop;
       return 0;
     }
+    byte[] array = null;
     if (filled == null) {
-      filled = fill(capacity, reuses);
+      array = scan == null ? null : arrayAhead(capacity, reuses, wasFull);
+      filled = fill(capacity, reuses, array);
     }
     ByteBuffer copied = filled.buffer();
     int bytes = copied.getInt(8);
     if (bytes > 0) {
-      if (!reuses || records.length < bytes || records.length > filled.capacity()) {
-        size = 0;
-        records = new byte[reuses ? filled.capacity() : bytes];
-      }
-      copied.position(HEAD_BYTES).get(records, 0, bytes);
+      records = array == null ? arrayFor(bytes, reuses) : array;
+      // The engine has copied the part between these borders.
+      int directBegin = copied.getInt(20);
+      int directEnd = copied.getInt(24);
+      copied.get(HEAD_BYTES, records, 0, directBegin);
+      copied.get(HEAD_BYTES + directEnd, records, directEnd, bytes - directEnd);
     }
     size = bytes;
     nextOffset = copied.getLong(0);
@@ -265,10 +301,26 @@ final class RecordSource {
     return needed;
   }
 
-  private Scratch fill(int capacity, boolean takesLarge) {
+  /** Returns the array for the next records, or null if their size must be known for that. */
+  private byte @Nullable [] arrayAhead(int capacity, boolean reuses, boolean wasFull) {
+    if (reuses) {
+      return records.length == capacity ? records : null;
+    }
+    return wasFull ? new byte[capacity] : null;
+  }
+
+  private byte[] arrayFor(int bytes, boolean reuses) {
+    if (!reuses) {
+      return new byte[bytes];
+    }
+    boolean fits = records.length >= bytes && records.length <= filled.capacity();
+    return fits ? records : new byte[filled.capacity()];
+  }
+
+  private Scratch fill(int capacity, boolean takesLarge, byte @Nullable [] array) {
     Scratch scratch = Scratch.withCapacity(capacity);
     try {
-      fill(scratch, takesLarge);
+      fill(scratch, takesLarge, array);
       return scratch;
     } catch (Throwable failure) {
       scratch.close();
@@ -276,11 +328,11 @@ final class RecordSource {
     }
   }
 
-  private void fill(Scratch scratch, boolean takesLarge) {
+  private void fill(Scratch scratch, boolean takesLarge, byte @Nullable [] array) {
     long opened = store.enter();
     try {
       if (scan != null) {
-        scan.copy(opened, nextOffset, windowBytes, scratch, takesLarge);
+        scan.copy(opened, nextOffset, windowBytes, scratch, takesLarge, array);
         return;
       }
       long pointer = tail.enter();

@@ -5,32 +5,32 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.lang.invoke.MethodHandles;
 import java.lang.invoke.VarHandle;
 import java.nio.ByteOrder;
-import java.util.LinkedHashMap;
-import java.util.Map;
+import java.util.Arrays;
 
 /**
  * Decodes records that the engine has checked and copied to an array (records.rs).
  *
- * <p>Each method takes the array, and the index of the prefix that comes before a record.
+ * <p>The records come in stretches, each after a prefix. Each method takes the array, and the index
+ * of a record ({@code at}) or of a prefix.
  */
 final class Records {
   // Indexes in the prefix.
-  static final int FILE = 0;
-  static final int INDEX_IN_FILE = 8;
-  private static final int LACKS_BODY = 12;
+  private static final int FILE = 0;
+  private static final int INDEX_IN_FILE = 8;
+  private static final int STRETCH_SIZE = 12;
   static final int PREFIX_BYTES = 16;
 
   // Indexes of the fields of a record that have a fixed place.
-  static final int SIZE = PREFIX_BYTES;
-  static final int MAGIC = SIZE + 4;
-  static final int BODY_CRC = SIZE + 8;
-  static final int QUEUE_ID = SIZE + 12;
-  static final int FLAG = SIZE + 16;
-  private static final int QUEUE_OFFSET = SIZE + 20;
-  private static final int PHYSICAL_OFFSET = SIZE + 28;
-  static final int SYS_FLAG = SIZE + 36;
-  static final int BORN_TIMESTAMP = SIZE + 40;
-  static final int BORN_HOST = SIZE + 48;
+  private static final int SIZE = 0;
+  static final int MAGIC = 4;
+  static final int BODY_CRC = 8;
+  static final int QUEUE_ID = 12;
+  static final int FLAG = 16;
+  private static final int QUEUE_OFFSET = 20;
+  private static final int PHYSICAL_OFFSET = 28;
+  static final int SYS_FLAG = 36;
+  static final int BORN_TIMESTAMP = 40;
+  static final int BORN_HOST = 48;
 
   // How far fields are before the body.
   static final int RECONSUME_TIMES = -16;
@@ -48,8 +48,6 @@ final class Records {
   private static final long ORIGIN_MARK = 0x4355L << 48;
   private static final long LAST_OF_PACK = 1L << 31;
   private static final long SHARES_OFFSET = 1L << 32;
-  private static final byte[] RECORD_CRC = "__CRC32#\u0001".getBytes(UTF_8);
-  private static final int RECORD_CRC_DIGITS = 10;
 
   private static final VarHandle INT =
       MethodHandles.byteArrayViewVarHandle(int[].class, ByteOrder.BIG_ENDIAN);
@@ -64,6 +62,36 @@ final class Records {
 
   static long longAt(byte[] records, int index) {
     return (long) LONG.get(records, index);
+  }
+
+  /** Returns the index after a stretch. */
+  static int stretchEnd(byte[] records, int prefix) {
+    return prefix + PREFIX_BYTES + intAt(records, prefix + STRETCH_SIZE);
+  }
+
+  /** Returns the number of the mapping that has a stretch. */
+  static long file(byte[] records, int prefix) {
+    return longAt(records, prefix + FILE);
+  }
+
+  /** Returns where the mapping of a stretch has one of its bytes. */
+  static int indexInFile(byte[] records, int prefix, int index) {
+    return intAt(records, prefix + INDEX_IN_FILE) + index - prefix - PREFIX_BYTES;
+  }
+
+  /** Returns a stretch that has only one whole record of another one. */
+  static byte[] copyOf(byte[] records, int prefix, int at) {
+    int size = size(records, at);
+    byte[] copy = Arrays.copyOfRange(records, at - PREFIX_BYTES, at + size);
+    LONG.set(copy, FILE, file(records, prefix));
+    INT.set(copy, INDEX_IN_FILE, indexInFile(records, prefix, at));
+    INT.set(copy, STRETCH_SIZE, size);
+    return copy;
+  }
+
+  /** Returns the size of a record with its body. */
+  static int size(byte[] records, int at) {
+    return intAt(records, at + SIZE);
   }
 
   static long queueOffset(byte[] records, int at) {
@@ -95,7 +123,7 @@ final class Records {
   static long endOffset(byte[] records, int at) {
     long offset = physicalOffset(records, at);
     if (!isUnpacked(records, at)) {
-      return offset + intAt(records, at + SIZE);
+      return offset + size(records, at);
     }
     long origin = origin(records, at);
     if ((origin & LAST_OF_PACK) != 0) {
@@ -138,64 +166,29 @@ final class Records {
     return intAt(records, bodyIndex(records, at) + BODY_SIZE);
   }
 
-  static boolean hasBody(byte[] records, int at) {
-    return intAt(records, at + LACKS_BODY) == 0;
+  static boolean hasBody(byte[] records, int prefix, int at) {
+    return size(records, at) <= intAt(records, prefix + STRETCH_SIZE);
   }
 
-  /** Returns the index after a record. */
-  static int end(byte[] records, int at) {
-    int leftOut = hasBody(records, at) ? 0 : bodySize(records, at);
-    return at + PREFIX_BYTES + intAt(records, at + SIZE) - leftOut;
+  static int topicIndex(byte[] records, int prefix, int at) {
+    int copiedBytes = hasBody(records, prefix, at) ? bodySize(records, at) : 0;
+    return bodyIndex(records, at) + copiedBytes + (intAt(records, at + MAGIC) == MAGIC_V2 ? 2 : 1);
   }
 
-  static int topicIndex(byte[] records, int at) {
-    int afterBody = bodyIndex(records, at) + (hasBody(records, at) ? bodySize(records, at) : 0);
-    return afterBody + (intAt(records, at + MAGIC) == MAGIC_V2 ? 2 : 1);
-  }
-
-  static int topicSize(byte[] records, int at) {
-    int topic = topicIndex(records, at);
+  /** Returns the size of the topic at an index. */
+  static int topicSize(byte[] records, int at, int topic) {
     int high = intAt(records, at + MAGIC) == MAGIC_V2 ? records[topic - 2] << 8 : 0;
     return high | records[topic - 1] & 0xFF;
   }
 
-  static String topic(byte[] records, int at) {
-    return new String(records, topicIndex(records, at), topicSize(records, at), UTF_8);
+  static String topic(byte[] records, int prefix, int at) {
+    int topic = topicIndex(records, prefix, at);
+    return new String(records, topic, topicSize(records, at, topic), UTF_8);
   }
 
-  /** Returns all properties but the CRC of the record. A pair without a name or value is none. */
-  static Map<String, String> properties(byte[] records, int at) {
-    Map<String, String> pairs = new LinkedHashMap<>();
-    int begin = topicIndex(records, at) + topicSize(records, at) + 2;
-    int end = withoutCrc(records, begin, end(records, at));
-    while (begin < end) {
-      int stop = find(records, begin, end, 2);
-      int split = find(records, begin, stop, 1);
-      if (split > begin && split + 1 < stop) {
-        String name = new String(records, begin, split - begin, UTF_8);
-        pairs.put(name, new String(records, split + 1, stop - split - 1, UTF_8));
-      }
-      begin = stop + 1;
-    }
-    return pairs;
-  }
-
-  private static int withoutCrc(byte[] records, int begin, int end) {
-    int crc = end - 1 - RECORD_CRC_DIGITS - RECORD_CRC.length;
-    boolean isCrc =
-        crc >= begin && (crc == begin || records[crc - 1] == 2) && records[end - 1] == 2;
-    for (int index = 0; isCrc && crc + index < end - 1; index++) {
-      byte found = records[crc + index];
-      isCrc = index < RECORD_CRC.length ? found == RECORD_CRC[index] : found >= '0' && found <= '9';
-    }
-    return isCrc ? crc : end;
-  }
-
-  private static int find(byte[] records, int begin, int end, int separator) {
-    int index = begin;
-    while (index < end && records[index] != separator) {
-      index++;
-    }
-    return index;
+  /** Returns the index of the properties. Their size comes before them. */
+  static int propertiesIndex(byte[] records, int prefix, int at) {
+    int topic = topicIndex(records, prefix, at);
+    return topic + topicSize(records, at, topic) + Short.BYTES;
   }
 }

@@ -52,11 +52,22 @@ final class ScanReads {
     }
   }
 
-  /** Copies the records from an offset on to scratch memory. */
-  void copy(long opened, long from, int windowBytes, Scratch scratch, boolean takesLarge) {
+  /**
+   * Copies the records from an offset on to scratch memory.
+   *
+   * @param array the array that will get them, or null. A part of them can go there directly
+   */
+  void copy(
+      long opened,
+      long from,
+      int windowBytes,
+      Scratch scratch,
+      boolean takesLarge,
+      byte @Nullable [] array) {
+    long address = scratch.address();
     long[] borders =
         Native.storeScanRecords(
-            opened, request, from, windowBytes, scratch.address(), scratch.capacity(), takesLarge);
+            opened, request, from, windowBytes, address, scratch.capacity(), takesLarge, array);
     for (int index = 0; borders != null && index < borders.length; index += 2) {
       skipped.add(new SkippedRange(borders[index], borders[index + 1]));
     }

@@ -2,6 +2,7 @@ package io.cairnlog;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -54,6 +55,25 @@ class BufferTest extends StoreTestCase {
     assertEquals("20 pears", text(buffer));
     assertEquals(1, Native.liveObjectCount(), "only the buffer's pin is left");
     Reference.reachabilityFence(buffer);
+  }
+
+  @Test
+  void aBatchNeedsTheEngineOnlyForLargeBodies() {
+    for (int size : new int[] {512, 513}) {
+      String body = "x".repeat(size);
+      CairnStore store = openSmall();
+      long offset = store.append(message(body)).physicalOffset();
+      MessageBatch batch = store.readAt(offset);
+      store.close();
+      assertEquals(size == 512 ? 0 : 1, Native.liveObjectCount());
+      assertFalse(batch.isClosed());
+      assertEquals(body, batch.get(0).text());
+      ByteBuffer buffer = batch.get(0).bodyBuffer();
+      assertTrue(buffer.isDirect() && buffer.isReadOnly());
+      batch.close();
+      assertEquals(body, text(buffer));
+      refused(Status.STORE_CLOSED, batch.get(0)::body);
+    }
   }
 
   @Test

@@ -116,6 +116,50 @@ class CursorTest extends StoreTestCase {
     }
   }
 
+  /** Some records in between are hidden, packed or large. The others are copied many at once. */
+  private static List<String> appendStretches(CairnStore store) {
+    List<String> texts = new ArrayList<>();
+    for (int number = 0; number < 12_000; number++) {
+      String text = "order " + number + ".".repeat(number == 9000 ? 600 : number % 90);
+      texts.add(text);
+      if (number % 4000 == 2000) {
+        store.appendPacked(List.of(message(text)), Compression.NONE);
+      } else {
+        store.append(Message.builder(TOPIC, text).keys("k" + number).build());
+      }
+      if (number % 4000 == 3000) {
+        store.transactions().begin(message("hidden"));
+      }
+    }
+    return texts;
+  }
+
+  @Test
+  void longStretchesHaveEachMessageAndItsOffset() {
+    try (CairnStore store = openSmall()) {
+      List<String> texts = appendStretches(store);
+      LogScan scan = store.scan();
+      List<MessageView> kept = new ArrayList<>();
+      try (MessageCursor cursor = store.cursor()) {
+        for (String text : texts) {
+          assertTrue(cursor.next() && scan.hasNext());
+          assertEquals(cursor.physicalOffset(), scan.offset());
+          assertEquals(TOPIC + text, cursor.topic() + UTF_8.decode(cursor.body()));
+          assertTrue(cursor.offset() >= cursor.message().endOffset());
+          kept.add(cursor.message());
+          kept.add(scan.next());
+        }
+        assertFalse(cursor.next() || scan.hasNext());
+      }
+      for (int index = 0; index < kept.size(); index++) {
+        MessageView message = kept.get(index);
+        assertEquals(texts.get(index / 2), message.text());
+        assertEquals(ByteBuffer.wrap(message.body()), message.bodyBuffer());
+        assertArrayEquals(kept.get(index ^ 1).record(), message.record());
+      }
+    }
+  }
+
   @Test
   void aCursorWaitsAndResumes() {
     try (CairnStore store = openSmall();
