@@ -169,13 +169,16 @@ fn throw_out_of_memory(env: &mut Env<'_>) {
 
 /// Runs a native method that needs the virtual machine only to throw an exception. Preparing an
 /// environment for each call would cost as much as the call from Java itself.
-pub(crate) fn without_env(mut env: EnvUnowned<'_>, body: impl FnOnce() -> Outcome<()>) {
+pub(crate) fn without_env<T: Default>(
+    mut env: EnvUnowned<'_>,
+    body: impl FnOnce() -> Outcome<T>,
+) -> T {
     let ended = catch_unwind(AssertUnwindSafe(body));
-    if let Ok(Ok(())) = ended {
-        return;
+    if let Ok(Ok(result)) = ended {
+        return result;
     }
     env.with_env(|_| ended.unwrap_or_else(|payload| resume_unwind(payload)))
-        .resolve::<CairnErrorPolicy>();
+        .resolve::<CairnErrorPolicy>()
 }
 
 /// Turns an error or panic of a native method into a `CairnException`. The method then returns zero

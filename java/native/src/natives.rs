@@ -18,9 +18,9 @@ use std::time::Duration;
 use cairnlog::OverdueCall;
 use jni::objects::{JByteArray, JClass};
 use jni::sys::{JNI_ERR, JNI_VERSION_1_8, jboolean, jint, jlong};
-use jni::{Env, JavaVM, NativeMethod, jni_str};
+use jni::{Env, EnvUnowned, JavaVM, NativeMethod, jni_str};
 
-use crate::boundary::{CairnErrorPolicy, Outcome, load_exception_classes};
+use crate::boundary::{CairnErrorPolicy, Outcome, load_exception_classes, without_env};
 use crate::checker::*;
 use crate::completion::await_completions;
 use crate::delays::*;
@@ -82,28 +82,13 @@ const fn abi_version_of(format_version: u32, entries: &[Entry]) -> jint {
     hash.cast_signed() & jint::MAX
 }
 
-/// A static native method whose errors become exceptions. The types of handles are `long` in Java.
-/// `unsafe` states that Java passes only handles of existing objects.
-///
-/// The entry refers to a function with this name, or has the body of a short one that needs no
-/// environment.
-macro_rules! native {
-    ($name:ident($($arg:ident: $type:ident),*) $(-> $out:ident)? $body:block) => {{
-        #[allow(unused_parens, reason = "without a type, they are the type of nothing")]
-        fn $name<'local>(
-            _env: &mut Env<'local>,
-            _class: JClass<'local>,
-            $($arg: $type),*
-        ) -> Outcome<($($out)?)> {
-            Ok($body)
-        }
-        native! { $name($($arg: $type),*) $(-> $out)? }
-    }};
-    ($($signature:tt)*) => {
+/// A row of the table. The types of handles are `long` in Java. `unsafe` states that Java passes
+/// only handles of existing objects.
+macro_rules! entry {
+    ([$($kind:tt)*] $($signature:tt)*) => {
         Entry {
             signature: stringify!($($signature)*),
             method: jni::native_method! {
-                error_policy = CairnErrorPolicy,
                 type_map = {
                     unsafe StoreHandle => long,
                     unsafe QueueHandle => long,
@@ -119,29 +104,37 @@ macro_rules! native {
                     unsafe RelayStopHandle => long,
                     unsafe ScratchAddress => long,
                 },
-                static fn $($signature)*
+                $($kind)* $($signature)*
             },
         }
     };
 }
 
+/// A static native method whose errors become exceptions.
+///
+/// The entry refers to a function with this name, or has the body of a short one that needs no
+/// environment.
+macro_rules! native {
+    ($name:ident($($arg:ident: $type:ident),*) $(-> $out:ident)? $body:block) => {{
+        fn $name<'local>(
+            env: EnvUnowned<'local>,
+            _class: JClass<'local>,
+            $($arg: $type),*
+        ) $(-> $out)? {
+            without_env(env, || Ok($body))
+        }
+        hot_native! { $name($($arg: $type),*) $(-> $out)? }
+    }};
+    ($($signature:tt)*) => {
+        entry! { [error_policy = CairnErrorPolicy, static fn] $($signature)* }
+    };
+}
+
 /// A native method that must be fast. It needs the wrappers of the crate `jni` only to throw, so it
-/// runs without an environment. See [`boundary::without_env`].
+/// runs without an environment. See [`without_env`].
 macro_rules! hot_native {
     ($($signature:tt)*) => {
-        Entry {
-            signature: stringify!($($signature)*),
-            method: jni::native_method! {
-                type_map = {
-                    unsafe StoreHandle => long,
-                    unsafe QueueHandle => long,
-                    unsafe TailHandle => long,
-                    unsafe BatchHandle => long,
-                    unsafe ScratchAddress => long,
-                },
-                static raw fn $($signature)*
-            },
-        }
+        entry! { [static raw fn] $($signature)* }
     };
 }
 
