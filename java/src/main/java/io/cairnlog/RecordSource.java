@@ -65,6 +65,9 @@ final class RecordSource {
   /** Records that the engine has given, while the heap has no room for them. */
   private @Nullable Scratch filled;
 
+  /** The array for these records, if it was chosen before the read. It can have some already. */
+  private byte @Nullable [] filledArray;
+
   /** The array that has got the last records. */
   byte[] records = {};
 
@@ -277,15 +280,14 @@ final class RecordSource {
       stop = unpacked.stop;
       return 0;
     }
-    byte[] array = null;
     if (filled == null) {
-      array = scan == null ? null : arrayAhead(capacity, reuses, wasFull);
-      filled = fill(capacity, reuses, array);
+      filledArray = scan == null ? null : arrayAhead(capacity, reuses, wasFull);
+      filled = fill(capacity, reuses);
     }
     ByteBuffer copied = filled.buffer();
     int bytes = copied.getInt(8);
     if (bytes > 0) {
-      records = array == null ? arrayFor(bytes, reuses) : array;
+      records = filledArray == null ? arrayFor(bytes, reuses) : filledArray;
       // The engine has copied the part between these borders.
       int directBegin = copied.getInt(20);
       int directEnd = copied.getInt(24);
@@ -298,6 +300,7 @@ final class RecordSource {
     stop = copied.getInt(16);
     filled.close();
     filled = null;
+    filledArray = null;
     return needed;
   }
 
@@ -317,10 +320,10 @@ final class RecordSource {
     return fits ? records : new byte[filled.capacity()];
   }
 
-  private Scratch fill(int capacity, boolean takesLarge, byte @Nullable [] array) {
+  private Scratch fill(int capacity, boolean takesLarge) {
     Scratch scratch = Scratch.withCapacity(capacity);
     try {
-      fill(scratch, takesLarge, array);
+      fill(scratch, takesLarge);
       return scratch;
     } catch (Throwable failure) {
       scratch.close();
@@ -328,11 +331,11 @@ final class RecordSource {
     }
   }
 
-  private void fill(Scratch scratch, boolean takesLarge, byte @Nullable [] array) {
+  private void fill(Scratch scratch, boolean takesLarge) {
     long opened = store.enter();
     try {
       if (scan != null) {
-        scan.copy(opened, nextOffset, windowBytes, scratch, takesLarge, array);
+        scan.copy(opened, nextOffset, windowBytes, scratch, takesLarge, filledArray);
         return;
       }
       long pointer = tail.enter();
