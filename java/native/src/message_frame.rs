@@ -183,9 +183,8 @@ pub(crate) fn encode_batch_items<'local>(
     for _ in 0..reader.length()? {
         let mut message = NO_MESSAGE;
         read_message(&mut reader, UseTopic::Yes, &mut message, &mut lists)?;
-        let mut message = message;
-        lists.lend(&mut message);
-        encoder.add(&message)?;
+        let (keys, properties) = (lists.keys.items(), lists.properties.items());
+        encoder.add(&Message { keys, properties, ..message })?;
     }
     reader.finish()?;
     Ok(env.byte_array_from_slice(encoder.batch().items)?)

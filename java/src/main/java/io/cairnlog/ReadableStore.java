@@ -362,7 +362,8 @@ public abstract class ReadableStore extends NativeHandle {
   public final Optional<MessageView> findByMessageId(String topic, String id) {
     byte[] topicBytes = Wire.utf8(topic);
     byte[] idBytes = Wire.utf8(id);
-    MessageBatch found = call(store -> take(Native.storeFindByMessageId(store, topicBytes, idBytes)));
+    MessageBatch found =
+        call(store -> take(Native.storeFindByMessageId(store, topicBytes, idBytes)));
     if (found.isEmpty()) {
       found.close();
       return Optional.empty();

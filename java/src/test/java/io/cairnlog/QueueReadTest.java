@@ -9,6 +9,7 @@ import java.lang.ref.Reference;
 import java.nio.ByteBuffer;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -286,7 +287,10 @@ class QueueReadTest extends StoreTestCase {
   @Test
   void forgottenBatchesAndTailsAreCollected() {
     try (CairnStore store = openSmall()) {
-      fill(store, 0, 5);
+      // Only a batch with a large body has an object in the engine.
+      String large = "x".repeat(1000);
+      store.appendAll(Collections.nCopies(5, message(large)));
+      assertTrue(store.waitDispatched(store.maxOffset(), LONG));
       List<MessageView> kept = new ArrayList<>();
       for (int i = 0; i < 200; i++) {
         MessageView view = store.read(ReadRequest.of(TOPIC, 0, i % 5)).get(0);
@@ -304,7 +308,7 @@ class QueueReadTest extends StoreTestCase {
           });
       List<String> texts =
           kept.stream().map(view -> view.text()).toList();
-      assertEquals(List.of("0 0", "0 0", "0 0", "0 0"), texts);
+      assertEquals(Collections.nCopies(4, large), texts);
     }
   }
 }
