@@ -1,7 +1,8 @@
 //! The iterator over the log. It reads forwards here, and backwards in `reverse.rs`. `skipping.rs`
 //! passes damage, `jumps.rs` passes what an index leaves out, `unpacking.rs` takes packs apart, and
-//! `batches.rs` gives many messages at once to the bindings. `hidden.rs` says which records are no
-//! messages. `syncs.rs` asks for syncs, and `commit.rs` saves the position under a name.
+//! `batches.rs` and `stretches.rs` give many messages at once to the bindings. `hidden.rs` says
+//! which records are no messages. `syncs.rs` asks for syncs, and `commit.rs` saves the position
+//! under a name.
 //!
 //! The position of its cursor is a *border*: an offset at which a record begins or ends, or a file.
 //! The offset of the scan can also be that of a message inside a pack.
@@ -13,6 +14,7 @@ mod jumps;
 mod locator;
 mod reverse;
 mod skipping;
+mod stretches;
 mod syncs;
 mod unpacking;
 
@@ -30,6 +32,7 @@ pub use self::locator::{Direction, Locator};
 pub(crate) use self::locator::{Either, LEAST_CREDIT_BYTES};
 use self::reverse::Reverse;
 pub(crate) use self::reverse::open_reverse;
+pub use self::stretches::Stretch;
 pub(crate) use self::unpacking::{SelectPacked, Unpack};
 use self::unpacking::{Step, Unpacking};
 use super::lookup::not_a_record;

@@ -15,7 +15,7 @@ import java.util.function.LongConsumer;
  */
 final class RecordSource {
   /** The index of the records in scratch memory. See records.rs. */
-  private static final int HEAD_BYTES = 20;
+  private static final int HEAD_BYTES = 28;
 
   /** Why a read has stopped. See {@code Stop} in records.rs. */
   private static final int AT_LIMIT = 0;
@@ -31,6 +31,9 @@ final class RecordSource {
   private static final int FIRST_WINDOW_BYTES = 4 << 10;
 
   private static final int MAX_WINDOW_BYTES = 1 << 20;
+
+  /** A read that leaves less of its memory unused is full. The next one will probably be, too. */
+  private static final int MAX_UNUSED_BYTES = 2 << 10;
 
   final ReadableStore store;
   final Parking.Parked parked = new Parking.Parked();
@@ -62,10 +65,22 @@ final class RecordSource {
   /** Records that the engine has given, while the heap has no room for them. */
   private @Nullable Scratch filled;
 
-  /** The array that has got the last records, and their size. */
+  /** The array for these records, if it was chosen before the read. It can have some already. */
+  private byte @Nullable [] filledArray;
+
+  /** The array that has got the last records. */
   byte[] records = {};
 
-  int size;
+  /** The index of the prefix of the record that was taken last. See {@link Records}. */
+  int prefix;
+
+  /** The size of the records. */
+  private int size;
+
+  /** The index after the record that was taken last, and that after its stretch. */
+  private int next;
+
+  private int stretchEnd;
 
   /** Whether {@link #read} has stopped at once, at a record that only {@link #readLarge} takes. */
   boolean isAtLarge;
@@ -97,20 +112,39 @@ final class RecordSource {
     this.nextOffset = from;
   }
 
-  /** Returns the offset of the record at an index, or at which the next read begins. */
-  long offset(int at) {
-    if (at >= size) {
+  /** Returns whether the last read has a record that was not taken. */
+  boolean hasRecord() {
+    return next < size;
+  }
+
+  /** Moves past the next record, and returns its index. */
+  int take() {
+    int at = next;
+    if (at == stretchEnd) {
+      prefix = at;
+      stretchEnd = Records.stretchEnd(records, at);
+      at += Records.PREFIX_BYTES;
+    }
+    next = at + Records.size(records, at);
+    return at;
+  }
+
+  /** Returns the offset of the next record, or that at which the next read begins. */
+  long offset() {
+    if (!hasRecord()) {
       return nextOffset;
     }
+    int nextPrefix = next == stretchEnd ? next : prefix;
+    int at = next == stretchEnd ? next + Records.PREFIX_BYTES : next;
     if (queueTopic == null) {
       return isReverse() ? Records.reverseStart(records, at) : Records.physicalOffset(records, at);
     }
-    int begin = Records.topicIndex(records, at);
-    int end = begin + Records.topicSize(records, at);
+    int begin = Records.topicIndex(records, nextPrefix, at);
+    int end = begin + Records.topicSize(records, at, begin);
     if (Arrays.equals(queueTopicBytes, 0, queueTopicBytes.length, records, begin, end)) {
       return Records.queueOffset(records, at);
     }
-    return offsetOf(new MessageView(records, at, store.weakly));
+    return offsetOf(new MessageView(records, nextPrefix, at, store.weakly));
   }
 
   long offsetOf(MessageView message) {
@@ -231,12 +265,14 @@ final class RecordSource {
 
   /** Returns the capacity that the next record needs, if that is why none was copied. */
   private int copy(int capacity, boolean reuses) {
+    boolean wasFull = size > Scratch.MAX_KEPT_BYTES - MAX_UNUSED_BYTES;
+    size = 0;
+    next = 0;
+    stretchEnd = 0;
     if (filled == null && hasEnded()) {
-      size = 0;
       return 0;
     }
     if (scan != null && scan.options.unpacksAll()) {
-      size = 0;
       ScanReads.Unpacked unpacked = scan.unpack(nextOffset, windowBytes);
       records = unpacked.records;
       size = unpacked.size;
@@ -245,16 +281,18 @@ final class RecordSource {
       return 0;
     }
     if (filled == null) {
+      filledArray = scan == null ? null : arrayAhead(capacity, reuses, wasFull);
       filled = fill(capacity, reuses);
     }
     ByteBuffer copied = filled.buffer();
     int bytes = copied.getInt(8);
     if (bytes > 0) {
-      if (!reuses || records.length < bytes || records.length > filled.capacity()) {
-        size = 0;
-        records = new byte[reuses ? filled.capacity() : bytes];
-      }
-      copied.position(HEAD_BYTES).get(records, 0, bytes);
+      records = filledArray == null ? arrayFor(bytes, reuses) : filledArray;
+      // The engine has copied the part between these borders.
+      int directBegin = copied.getInt(20);
+      int directEnd = copied.getInt(24);
+      copied.get(HEAD_BYTES, records, 0, directBegin);
+      copied.get(HEAD_BYTES + directEnd, records, directEnd, bytes - directEnd);
     }
     size = bytes;
     nextOffset = copied.getLong(0);
@@ -262,7 +300,24 @@ final class RecordSource {
     stop = copied.getInt(16);
     filled.close();
     filled = null;
+    filledArray = null;
     return needed;
+  }
+
+  /** Returns the array for the next records, or null if their size must be known for that. */
+  private byte @Nullable [] arrayAhead(int capacity, boolean reuses, boolean wasFull) {
+    if (reuses) {
+      return records.length == capacity ? records : null;
+    }
+    return wasFull ? new byte[capacity] : null;
+  }
+
+  private byte[] arrayFor(int bytes, boolean reuses) {
+    if (!reuses) {
+      return new byte[bytes];
+    }
+    boolean fits = records.length >= bytes && records.length <= filled.capacity();
+    return fits ? records : new byte[filled.capacity()];
   }
 
   private Scratch fill(int capacity, boolean takesLarge) {
@@ -280,7 +335,7 @@ final class RecordSource {
     long opened = store.enter();
     try {
       if (scan != null) {
-        scan.copy(opened, nextOffset, windowBytes, scratch, takesLarge);
+        scan.copy(opened, nextOffset, windowBytes, scratch, takesLarge, filledArray);
         return;
       }
       long pointer = tail.enter();
