@@ -7,9 +7,10 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::LazyLock;
 
 use cairnlog::{PROPERTY_DELAY, PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY, is_changed_by_delivery};
-use memchr::memmem;
+use memchr::memmem::Finder;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use sha2::{Digest, Sha256};
@@ -132,9 +133,10 @@ struct Record<'a> {
 impl HeldRecords {
     /// Returns whether to append a line at once. Otherwise the line is held back or skipped.
     pub(super) fn passes(&mut self, number: u64, line: &[u8]) -> bool {
-        let names = |name: &str| memmem::find(line, name.as_bytes()).is_some();
-        if ![PROPERTY_REAL_TOPIC, PROPERTY_DUE, OP_TOPIC, REPLACES, DELETED].into_iter().any(names)
-        {
+        static NAMES: LazyLock<[Finder<'_>; 5]> = LazyLock::new(|| {
+            [PROPERTY_REAL_TOPIC, PROPERTY_DUE, OP_TOPIC, REPLACES, DELETED].map(Finder::new)
+        });
+        if NAMES.iter().all(|name| name.find(line).is_none()) {
             return true;
         }
         // The appending thread reports the error in this line.
