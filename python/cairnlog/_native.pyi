@@ -354,8 +354,8 @@ class Scan:
         """
     @property
     def skipped(self) -> list[range]:
-        """The damaged parts of the log that `on_damage="skip"` has left out so far, in the order
-        in which the scan has met them. Each is a `range` of physical offsets.
+        """The damaged parts of the log that `on_damage="skip"` has left out so far, also in a
+        table, in the order of the scan. Each is a `range` of physical offsets.
         """
     def next_message(self, timeout: _Seconds | None = None) -> MessageView | None:
         """Returns the next message, and waits if there is none yet.

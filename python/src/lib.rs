@@ -46,6 +46,7 @@ mod results;
 mod scan;
 mod scan_request;
 mod shutdown;
+mod skipped;
 mod store;
 mod tail;
 mod threads;

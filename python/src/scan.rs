@@ -15,6 +15,7 @@ use crate::arrow;
 use crate::blocking::{self, Limit};
 use crate::errors::{OrRaise, closed};
 use crate::scan_request::ScanRequest;
+use crate::skipped::Skipped;
 use crate::store::ReadableStore;
 use crate::tail::{READ_AHEAD_BYTES, begin_sync_for_tails, sync_for_tails};
 use crate::time::{self, Timeout};
@@ -67,8 +68,7 @@ pub(crate) struct Scan {
     store: Py<ReadableStore>,
     /// It is outside the position, so that no read waits for the sync of a commit.
     name: Option<Arc<dyn SavePosition>>,
-    /// A copy of the list in the position, which outlasts `close`.
-    skipped: Mutex<Vec<(u64, u64)>>,
+    skipped: Skipped,
 }
 
 /// The position of an iterator.
@@ -237,7 +237,7 @@ impl Scan {
         };
         let position = Mutex::new(Some(position));
         let store = store.clone().unbind();
-        Ok(Self { position, request, kind, is_reverse, store, name, skipped: Mutex::default() })
+        Ok(Self { position, request, kind, is_reverse, store, name, skipped: Skipped::default() })
     }
 
     /// Returns a message that was read ahead. This keeps the interpreter, and never waits.
@@ -257,16 +257,10 @@ impl Scan {
             let position = position.as_mut()?;
             let known = position.scan.skipped().len();
             let outcome = act(position);
-            for range in &position.scan.skipped()[known..] {
-                self.lock_skipped().push((range.start.get(), range.end.get()));
-            }
+            self.skipped.add(&position.scan, known);
             Some(outcome)
         })?;
         outcome.ok_or_else(|| closed(py, "the scan was closed"))
-    }
-
-    fn lock_skipped(&self) -> MutexGuard<'_, Vec<(u64, u64)>> {
-        self.skipped.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Calls `take` with the position, unless another thread uses that. Does not block.
@@ -354,11 +348,14 @@ impl Scan {
         self.with(py, |position| position.offset()).map(PhysicalOffset::get)
     }
 
-    /// The damaged parts of the log that `on_damage="skip"` has left out so far, in the order in
-    /// which the scan has met them. Each is a `range` of physical offsets.
+    /// The damaged parts of the log that `on_damage="skip"` has left out so far, also in a table,
+    /// in the order of the scan. Each is a `range` of physical offsets.
     #[getter]
     fn skipped<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyRange>>> {
-        let skipped = self.lock_skipped().clone();
+        let mut skipped = self.skipped.ascending();
+        if self.is_reverse {
+            skipped.reverse();
+        }
         let range = |(start, end): (u64, u64)| PyRange::new(py, start as isize, end as isize);
         skipped.into_iter().map(range).collect()
     }
@@ -531,7 +528,12 @@ impl Scan {
         let _ = requested_schema;
         let offset = self.with(py, |position| position.offset())?;
         let scan = blocking::run(py, || self.request.continue_at(offset, self.name.as_ref()));
-        arrow::stream_of(py, Arc::clone(&self.request.store), scan.or_raise(py)?)
+        arrow::stream_of(
+            py,
+            Arc::clone(&self.request.store),
+            scan.or_raise(py)?,
+            self.skipped.clone(),
+        )
     }
 
     fn __iter__(slf: Py<Self>) -> Py<Self> {

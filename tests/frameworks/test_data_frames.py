@@ -159,7 +159,11 @@ def test_an_error_of_the_scan_reaches_the_caller(pyarrow, store):
     for load in (pyarrow.table, importlib.import_module("polars").DataFrame):
         with pytest.raises(Exception, match="CORRUPTION"):
             load(scan)
-    assert len(pyarrow.table(store.scan(on_damage="skip"))) == 202
+    skipping = store.scan(on_damage="skip")
+    assert len(pyarrow.table(skipping)) == 202
+    [skipped] = skipping.skipped
+    assert len(list(skipping)) == 202
+    assert skipping.skipped == [skipped]
 
     for _ in range(3):
         store.append("large", bytes(600_000))

@@ -16,6 +16,7 @@ use smallvec::SmallVec;
 
 use self::abi::{Array, ArrowArrayStream, Batches, Field};
 use self::columns::{Binary, Column, OptionalTexts, TextLists, TextMaps, Texts, Times, field};
+use crate::skipped::Skipped;
 use crate::store::StoreHandle;
 
 /// A batch ends with the message that brings it to about this size.
@@ -26,8 +27,10 @@ pub(crate) fn stream_of(
     py: Python<'_>,
     store: StoreHandle,
     scan: Scan,
+    skipped: Skipped,
 ) -> PyResult<Bound<'_, PyCapsule>> {
-    let messages = Messages { store, scan, hosts: Default::default(), table: Table::default() };
+    let messages =
+        Messages { store, scan, skipped, hosts: Default::default(), table: Table::default() };
     PyCapsule::new_with_value(py, ArrowArrayStream::new(Box::new(messages)), c"arrow_array_stream")
 }
 
@@ -121,6 +124,7 @@ impl Table {
 struct Messages {
     store: StoreHandle,
     scan: Scan,
+    skipped: Skipped,
     hosts: [LastHost; 2],
     /// The empty columns for the next batch.
     table: Table,
@@ -141,7 +145,10 @@ impl Batches for Messages {
                 size.as_ref().is_ok_and(|bytes| *bytes < BATCH_BYTES)
             };
             let first = FirstMessage::Wait(Duration::ZERO);
-            if self.scan.read_ahead(first, usize::MAX, Sink::Function(&mut add))?.count == 0 {
+            let known = self.scan.skipped().len();
+            let read = self.scan.read_ahead(first, usize::MAX, Sink::Function(&mut add));
+            self.skipped.add(&self.scan, known);
+            if read?.count == 0 {
                 break;
             }
         }
