@@ -255,7 +255,7 @@ impl Cleaner {
         self.parts.rules.is_near_limit(log, log.min_offset())
     }
 
-    /// Lets appends at the limit wait for the cleaner's thread, if it keeps finished files and
+    /// Lets appends at the limit wait for the cleaner's service, if it keeps finished files and
     /// `can_free` some. Returns whether they wait.
     pub(super) fn let_appends_wait(&self, can_free: bool) -> bool {
         let CleanerParts { writer, rules, .. } = &self.parts;
@@ -409,19 +409,19 @@ impl Cleaner {
         }
     }
 
-    /// One round of the cleaner's thread. It measures the disk and removes the files that are due,
+    /// One round of the cleaner's service. It measures the disk and removes the files that are due,
     /// up to the limit in the rules. `pause` waits between two files, and returns whether to stop.
     pub(crate) fn round(&self, pause: impl Fn() -> bool) -> Result<RemovedFiles> {
         self.warn_of_unconsumed();
         self.pass(Pass::Round, &pause)
     }
 
-    /// Whether the cleaner's thread calls [`Self::extra_pass`] when it is woken.
+    /// Whether the cleaner's service calls [`Self::extra_pass`] when it is woken.
     pub(super) fn has_extra_passes(&self) -> bool {
         self.parts.rules.has_extra_passes
     }
 
-    /// Wakes the cleaner's thread.
+    /// Wakes the cleaner's service.
     pub(super) fn signal(&self) -> &Arc<Signal> {
         &self.parts.writer.space.cleaner
     }

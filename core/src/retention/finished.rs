@@ -6,7 +6,7 @@
 //! begins whose copies do not fit on the disk.
 //!
 //! Each round looks at the oldest file. A look at the later files costs time for each waiting job,
-//! so the cleaner's thread repeats it only after a change, or after a long time.
+//! so the cleaner's service repeats it only after a change, or after a long time.
 
 use std::ops::Range;
 

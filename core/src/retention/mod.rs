@@ -1,5 +1,5 @@
 //! Retention: which log files are removed, and when. A rule for a new reason belongs into
-//! [`RetentionRules::is_due`], which the cleaner and the dry run ask. The cleaner's thread
+//! [`RetentionRules::is_due`], which the cleaner and the dry run ask. The cleaner's service
 //! removes such a file at the hour of removal. `docs/internals/architecture.md` lists who else
 //! deletes a log file.
 //!

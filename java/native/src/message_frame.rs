@@ -23,7 +23,8 @@ pub(crate) enum UseTopic {
     No,
 }
 
-/// A list that allocates only for more than [`INLINE_ITEMS`].
+/// A list that allocates only for more than [`INLINE_ITEMS`]. A `SmallVec` is invariant, so a
+/// message could not borrow both the list and the request.
 #[derive(Default)]
 struct SmallList<T> {
     first: [T; INLINE_ITEMS],
@@ -183,7 +184,8 @@ pub(crate) fn encode_batch_items<'local>(
     for _ in 0..reader.length()? {
         let mut message = NO_MESSAGE;
         read_message(&mut reader, UseTopic::Yes, &mut message, &mut lists)?;
-        let (keys, properties) = (lists.keys.items(), lists.properties.items());
+        let keys = lists.keys.items();
+        let properties = lists.properties.items();
         encoder.add(&Message { keys, properties, ..message })?;
     }
     reader.finish()?;

@@ -14,7 +14,7 @@ const TIME_FOR_A_THREAD: Duration = Duration::from_micros(8);
 const LONGEST_WAIT: Duration = Duration::from_millis(2);
 /// How many syncs begin without a wait after one has waited in vain.
 pub(super) const SYNCS_AT_ONCE: u32 = 16;
-/// With more callers than this in two groups, the service's thread always has a sync to run.
+/// With more callers than this in two groups, the service always has a sync to run.
 const MAX_FEW_CALLERS: usize = 16;
 
 /// What a finished sync has shown.

@@ -25,7 +25,7 @@ use crate::sys::sync::{Mutex, MutexGuard};
 
 /// The longest sync that a caller runs itself if it finds the service idle. Passing a sync to
 /// the service and being woken again costs about a third of a sync on a fast device, and far more
-/// if the processors are busy. Longer syncs run on the service's thread, so that a waiting caller
+/// if the processors are busy. Longer syncs run in a step of the service, so that a waiting caller
 /// can leave at its deadline.
 const FAST_SYNC: Duration = Duration::from_millis(20);
 /// A sync of more bytes than this will not be fast, even if the last one was.
@@ -36,7 +36,7 @@ pub(super) struct FlushRuns {
     /// RocketMQ's name of the service.
     service: &'static str,
     pub(super) context: Arc<FlushContext>,
-    /// Wakes the service's thread.
+    /// Wakes the service.
     signal: Arc<Signal>,
     groups: FlushGroups,
     tails: WaitingTails,
@@ -48,7 +48,7 @@ pub(super) struct FlushRuns {
     /// Copies from [`NextRun::callers`], which callers read without the lock.
     expected_callers: AtomicUsize,
     has_many_callers: AtomicBool,
-    /// Whether the service's thread has zeros to write once the store is idle.
+    /// Whether the service has zeros to write once the store is idle.
     awaits_idle_time: AtomicBool,
 }
 

@@ -1,5 +1,5 @@
-//! The service that frees a log without the engine behind its names. With the engine, retention does
-//! that.
+//! The service that frees a log without the engine behind its names. With the engine, retention
+//! does that.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -568,7 +568,8 @@ mod tests {
     fn a_step_can_stop_its_own_service() {
         let own = Arc::new(OnceLock::<Service>::new());
         let steps = Arc::new(AtomicU64::new(0));
-        let (service, counted) = (Arc::clone(&own), Arc::clone(&steps));
+        let service = Arc::clone(&own);
+        let counted = Arc::clone(&steps);
         let step = move |_| {
             service.get().unwrap().stop_and_join();
             counted.fetch_add(1, Ordering::Relaxed);

@@ -319,7 +319,7 @@ pub(super) enum Rule {
     Before(u64),
     Consumed,
     Expired,
-    /// A round of the cleaner's thread.
+    /// A round of the cleaner's service.
     Round,
 }
 

@@ -28,7 +28,7 @@ pub(super) fn remove(store: &Store, rule: Rule) -> crate::Result<RemovedFiles> {
         Rule::Consumed => store.remove_consumed(),
         Rule::Expired => store.remove_expired(),
         Rule::Round => {
-            // The cleaner's thread removes only what the other threads have synced and dispatched.
+            // The cleaner's service removes only what the other threads have synced and dispatched.
             store.flush()?;
             store.dispatch_all()?;
             store.cleaner().round(|| false)

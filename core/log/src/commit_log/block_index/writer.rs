@@ -1,4 +1,4 @@
-//! Writes the block index, in the spare time of the thread that prepares log files.
+//! Writes the block index, in the spare time of the service that prepares log files.
 //!
 //! Appends hand over their finished blocks in memory. All others are read from the log, in slices:
 //! those of a slave, those that a crash has lost, and those of files without an index. After the

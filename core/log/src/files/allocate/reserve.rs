@@ -198,7 +198,7 @@ impl Allocator {
         }
     }
 
-    /// An append looks at the reserve under the append lock, and only this thread enlarges it. So
+    /// An append looks at the reserve under the append lock, and only the service enlarges it. So
     /// once the reserve has shrunk under that lock, no append writes to the rest.
     fn shrink(&self, file: &MappedFile, kept_bytes: u64) -> Result<()> {
         let Some(WithoutAppends(try_locked)) = self.without_appends.get() else { return Ok(()) };

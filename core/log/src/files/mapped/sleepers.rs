@@ -29,7 +29,8 @@ impl IntervalWait {
         signal: &Arc<Signal>,
         interval: Duration,
     ) -> Self {
-        let (log, signal) = (Arc::clone(log), Arc::clone(signal));
+        let log = Arc::clone(log);
+        let signal = Arc::clone(signal);
         Self { log, signal, interval, log_end: 0, sleeps: false }
     }
 
@@ -40,7 +41,7 @@ impl IntervalWait {
 
     /// Call this first in each step. Returns how the wait continues, unless it is over.
     pub(crate) fn prolong(&mut self, wake: Wake) -> Option<Next> {
-        let (log, signal, log_end) = (&self.log, &self.signal, self.log_end);
+        let Self { ref log, ref signal, log_end, .. } = *self;
         let is_idle =
             wake == Wake::TimedOut && log.published() == log_end && log.durable().get() >= log_end;
         match (is_idle, std::mem::replace(&mut self.sleeps, is_idle)) {
