@@ -48,8 +48,8 @@ fn compare(alone: &str, with_queues: &str, found: Found, at: &str) {
 fn check_form(form: Form, case: &Case<'_>, expected: &Result<Vec<u64>, Status>, broker: &str) {
     let at = format!("{}, {form}", case.name());
     let [(_one, alone), (_other, with_queues)] = case.stores();
-    let id = &case.bases[0].first_id;
-    let ended = [&alone, &with_queues].map(|store| run_form(form, Names { store, id, broker }));
+    let ended = [(&alone, &case.bases[0]), (&with_queues, &case.bases[1])]
+        .map(|(store, base)| run_form(form, Names { store, id: &base.first_id, broker }));
     for output in &ended {
         assert!(matches!(output.status.code(), Some(0..=2 | 130)), "{at}: {output:?}");
     }

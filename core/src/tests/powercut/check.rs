@@ -188,7 +188,9 @@ fn look_at_queues(
         let Some(key) = &record.key else { continue };
         let hits = store.query_key(&record.topic, key, 0, i64::MAX, 10).map_err(say)?;
         let at: Vec<_> = hits.iter().map(|hit| hit.physical_offset().get()).collect();
-        hold!(at == [record.start], "key {key} leads to {at:?}, not to {}", record.start);
+        // Each message of an inner batch has the key.
+        let wanted: Vec<_> = (record.start..record.start + record.count).collect();
+        hold!(at == wanted, "key {key} leads to {at:?}, not to {wanted:?}");
     }
     Ok(())
 }
