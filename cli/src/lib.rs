@@ -16,7 +16,6 @@ mod commands;
 mod conf;
 mod failure;
 mod formats;
-mod json_text;
 mod latency;
 mod launcher;
 mod log_alone;

@@ -9,9 +9,8 @@ use std::net::{IpAddr, SocketAddr};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cairnlog::{PROPERTY_KEYS, PROPERTY_TAGS, PROPERTY_WAIT, PropertyIter, RecordView};
+use serde::Serialize;
 use serde_json::Value;
-
-use crate::json_text::{push_signed, push_string, push_unsigned};
 
 /// The name and the value of a property.
 type Property<'a> = (Cow<'a, str>, Cow<'a, str>);
@@ -146,12 +145,11 @@ impl Field<'_> {
     #[inline(always)]
     fn push_json(self, json: &mut Vec<u8>) {
         match self {
-            Self::Unsigned(number) => push_unsigned(json, number),
-            Self::Signed(number) => push_signed(json, number),
-            Self::Bool(true) => json.extend_from_slice(b"true"),
-            Self::Bool(false) => json.extend_from_slice(b"false"),
-            Self::Text(text) => push_string(json, text),
-            Self::Base64(bytes) => push_string(json, &STANDARD.encode(bytes)),
+            Self::Unsigned(number) => push_value(json, number),
+            Self::Signed(number) => push_value(json, number),
+            Self::Bool(value) => push_value(json, value),
+            Self::Text(text) => push_value(json, text),
+            Self::Base64(bytes) => push_value(json, STANDARD.encode(bytes)),
             Self::Host(address) => {
                 json.push(b'"');
                 push_host(json, address);
@@ -160,16 +158,16 @@ impl Field<'_> {
             Self::KeysOf(record) => {
                 json.push(b'[');
                 push_joined(json, b',', record.key_bytes(), |json, key| {
-                    push_string(json, &lossy(key));
+                    push_value(json, lossy(key));
                 });
                 json.push(b']');
             }
             Self::Properties(properties) => {
                 json.push(b'{');
                 push_joined(json, b',', properties.iter(), |json, (name, value)| {
-                    push_string(json, name);
+                    push_value(json, name);
                     json.push(b':');
-                    push_string(json, value);
+                    push_value(json, value);
                 });
                 json.push(b'}');
             }
@@ -191,6 +189,13 @@ impl Field<'_> {
             }
         }
     }
+}
+
+/// Appends a text or a number.
+#[inline]
+fn push_value(json: &mut Vec<u8>, value: impl Serialize) {
+    // Neither these values nor a vector can fail.
+    let _ = serde_json::to_writer(json, &value);
 }
 
 /// Like `String::from_utf8_lossy`, and faster if the bytes are UTF-8.
@@ -217,7 +222,7 @@ fn push_joined<T>(
 pub(crate) fn push_host(line: &mut Vec<u8>, address: SocketAddr) {
     match address.ip().to_canonical() {
         IpAddr::V4(ip) => {
-            push_joined(line, b'.', ip.octets().into_iter().map(u64::from), push_unsigned);
+            push_joined(line, b'.', ip.octets().into_iter(), push_value);
         }
         IpAddr::V6(ip) => {
             let groups = ip.segments().map(|group| format!("{group:x}"));
@@ -225,7 +230,7 @@ pub(crate) fn push_host(line: &mut Vec<u8>, address: SocketAddr) {
         }
     }
     line.push(b':');
-    push_unsigned(line, address.port().into());
+    push_value(line, address.port());
 }
 
 #[cfg(test)]
