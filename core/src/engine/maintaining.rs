@@ -41,7 +41,7 @@ impl Maintaining for Engine {
                 }
             }
         }
-        self.cleaner.remove_consumed_before(first_needed)
+        self.cleaner.remove_consumed_before(first_needed.min(self.first_running()?))
     }
 
     fn remove_before(&self, offset: PhysicalOffset) -> Result<RemovedFiles> {
@@ -133,6 +133,26 @@ impl Engine {
             }
         }
         Ok(needed)
+    }
+
+    /// The physical offset of the first job that runs, or `u64::MAX`. If its topic was deleted, no
+    /// read returns it.
+    fn first_running(&self) -> Result<u64> {
+        let groups = self.all_groups()?;
+        let mut first = u64::MAX;
+        for queue in self.dispatching()?.queues().all() {
+            let topic = queue.topic();
+            let queue_id = queue.queue_id();
+            let start = queue.range().start;
+            for group in groups.consumers_of(topic) {
+                for run in groups.with_queue(&group, topic, queue_id, |queue| queue.running()) {
+                    if let Some(unit) = queue.units(run.start.max(start)..run.end).next() {
+                        first = first.min(unit?.physical_offset);
+                    }
+                }
+            }
+        }
+        Ok(first)
     }
 
     /// The physical offset of the first message of a queue at or after a queue offset.

@@ -395,6 +395,12 @@ fn a_new_group_gets_a_job_once_that_another_group_has_twice() {
 }
 
 #[test]
+fn a_running_job_of_a_deleted_topic_is_not_consumed() {
+    let job = Append(Job { topic: 2, ..JOB });
+    check(SETUP, &[job, Poll(0, 1), DeleteTopic(2), Fill(4), Retain(Consumed), Compare]);
+}
+
+#[test]
 fn a_deleted_topic_is_known_again_after_its_queue_was_rebuilt() {
     let rebuild = Restart(Stop { deletes_queues: true, ..STOP });
     check(SETUP, &[Append(JOB), DeleteTopic(0), Fill(4), Retain(Expired), rebuild, Append(JOB)]);
