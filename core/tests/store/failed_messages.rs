@@ -13,6 +13,7 @@ use crate::roles::TestStore;
 in_each_role!(
     the_flags_of_the_body_stay,
     an_inner_batch_comes_back_message_by_message,
+    each_message_of_an_inner_batch_keeps_its_own_id,
     a_forwarded_retry_names_the_topic_to_which_it_was_forwarded,
     a_message_at_the_limits_can_fail,
     a_copy_has_the_error_of_the_last_try_only,
@@ -97,6 +98,32 @@ fn an_inner_batch_comes_back_message_by_message() {
         assert_eq!((&*delivery.topic(), delivery.reconsume_times()), ("t", 1));
         assert!(consumer.acknowledge(&delivery));
     }
+}
+
+fn each_message_of_an_inner_batch_keeps_its_own_id() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let mut items = Vec::new();
+    (0..3).for_each(|_| encode_batch_item(&mut items, 0, b"equal", b"").unwrap());
+    let shared = Message::new("t", b"");
+    store.append_inner_batch(&EncodedBatch { shared, items: &items }).unwrap();
+    let consumer = join(&store, "g", "t", 2);
+    let batch = next(&consumer);
+    let messages = batch.message().unpack().unwrap();
+    let ids: Vec<_> = messages.iter().map(MessageView::offset_message_id).collect();
+    assert!(consumer.retry_later(&batch).unwrap());
+    for _ in 0..2 {
+        let retries = [(); 3].map(|()| next(&consumer));
+        assert_eq!(retries.each_ref().map(Delivery::id), *ids);
+        retries.iter().for_each(|retry| assert!(consumer.retry_later(retry).unwrap()));
+    }
+    let undertaker = join(&store, "undertaker", "%DLQ%g", 0);
+    let letters = [(); 3].map(|()| next(&undertaker));
+    assert_eq!(letters.each_ref().map(Delivery::id), *ids);
+
+    let forwarded = Message::new("other", b"x").properties(&[("CAIRN_ITEM", "2")]);
+    let id = store.append(&forwarded).unwrap().offset_message_id();
+    assert_eq!(next(&join(&store, "h", "other", 0)).id(), id);
 }
 
 fn a_forwarded_retry_names_the_topic_to_which_it_was_forwarded() {

@@ -14,10 +14,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 use std::{env, fs};
 
-use cairnlog::{
-    ConsumeStatus, ConsumerOptions, Delivery, PushOptions, Store, StoreOptions,
-    decode_offset_message_id,
-};
+use cairnlog::{ConsumeStatus, ConsumerOptions, Delivery, PushOptions, Store, StoreOptions};
 use jiff::SignedDuration;
 use parking_lot::Mutex;
 
@@ -214,7 +211,7 @@ impl Worker {
         let ended = job.message().unpack().map(|messages| {
             let mut ended = Ok((ExitStatus::default(), None));
             for (index, message) in (0..).zip(messages) {
-                let id = id_in_pack(job, index);
+                let id = job.id_of_item(index);
                 ended = self.execute(job, &id, message.body(), &mut errors, &mut result);
                 if !matches!(ended, Ok((status, None)) if status.success()) {
                     break;
@@ -358,14 +355,6 @@ impl Worker {
         *asked = Instant::now();
         job.must_stop().then_some(Ending::Cancelled)
     }
-}
-
-/// The id that the append has returned for one message of a job. It is the same in each attempt.
-fn id_in_pack(job: &Delivery, index: u64) -> String {
-    let id = job.id();
-    let Some((_, first)) = decode_offset_message_id(&id) else { return id };
-    let offset = format!("{:016X}", first.get() + index);
-    id[..id.len() - offset.len()].to_owned() + &offset
 }
 
 /// From 1 on.

@@ -374,7 +374,7 @@ impl Session {
                     warn_of_blocking_job(
                         group,
                         &subscribed,
-                        &delivery.id(),
+                        &delivery.job_id(),
                         attempts.unsigned_abs(),
                     );
                 }

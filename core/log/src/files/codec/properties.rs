@@ -161,6 +161,8 @@ pub const PROPERTY_ERROR: &str = "CAIRN_ERROR";
 pub const PROPERTY_ERRORS: &str = "CAIRN_ERRORS";
 /// The property of a snoozed job that counts its snoozes since its last failed attempt.
 pub const PROPERTY_SNOOZES: &str = "CAIRN_SNOOZES";
+/// The property of a copy that has one message of an inner batch: the index of that message.
+pub const PROPERTY_ITEM: &str = "CAIRN_ITEM";
 /// The property that marks an append as a part of finishing a job, such as its result. Such a
 /// message is not refused with [`Status::DiskUsageHigh`]. The value can be any text, and the store
 /// does not keep the property.

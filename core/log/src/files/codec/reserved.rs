@@ -77,6 +77,7 @@ fn is_foreign_value(name: &str, value: &str) -> bool {
         | properties::PROPERTY_ENDS
         | properties::PROPERTY_EXPIRES
         | properties::PROPERTY_FIRST_OFFSET
+        | properties::PROPERTY_ITEM
         | properties::PROPERTY_MOVED
         | properties::PROPERTY_OUTBOX
         | properties::PROPERTY_OWN_DELAY

@@ -12,13 +12,13 @@ use crate::delivery::group::retries::backoff::Failure;
 use crate::delivery::group::rules::errors::{MAX_ERROR_BYTES, Reason};
 use crate::delivery::group::rules::record::{first_id, first_topic, is_copy_of_delivered};
 use crate::delivery::group::rules::state::{Address, QueueKey};
-use crate::files::codec::properties::PROPERTY_OUTBOX_ID;
+use crate::files::codec::properties::{PROPERTY_ITEM, PROPERTY_OUTBOX_ID};
 use crate::jobs::Identity;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
 use crate::sys::sync::Mutex;
 use crate::types::names::is_retry_topic;
-use crate::types::offset::PhysicalOffset;
+use crate::types::offset::{PhysicalOffset, decode_offset_message_id, offset_message_id};
 use crate::types::status::Status;
 
 /// The most errors that a consumer keeps. Those of messages that it acknowledges are never taken.
@@ -85,8 +85,29 @@ impl Delivery {
     /// It is the id that the append returned. Only a message that a broker has delivered, or one
     /// with a delay level in a store without the preset `jobs`, has the
     /// [`MessageView::offset_message_id`] of its first attempt. Calls that take an id accept both.
+    ///
+    /// The messages of an inner batch are retried one by one, each with the id that a scan gives
+    /// it. Calls that take an id need that of the batch.
     #[must_use]
     pub fn id(&self) -> String {
+        self.id_of_item(0)
+    }
+
+    /// Like [`Delivery::id`], for the message that [`MessageView::unpack`] gives at an index.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn id_of_item(&self, index: u64) -> String {
+        let id = self.job_id();
+        let own = self.message.property(PROPERTY_ITEM).and_then(|own| own.parse().ok());
+        let index = index.saturating_add(own.unwrap_or(0));
+        let first = (index > 0).then(|| decode_offset_message_id(&id)).flatten();
+        first.map_or(id, |(host, first)| {
+            offset_message_id(host, PhysicalOffset::new(first.get().saturating_add(index)))
+        })
+    }
+
+    /// The id by which the store knows the job. The messages of an inner batch share it.
+    pub(crate) fn job_id(&self) -> String {
         first_id(&self.route.queue.0, &self.message)
     }
 
@@ -155,7 +176,7 @@ impl Delivery {
     /// outbox.
     pub(crate) fn ids(&self) -> Vec<String> {
         let row = self.message.property(PROPERTY_OUTBOX_ID);
-        std::iter::once(self.id()).chain(row.map(Into::into)).collect()
+        std::iter::once(self.job_id()).chain(row.map(Into::into)).collect()
     }
 
     /// Makes the message a dead letter at once, with the error of [`Delivery::note_error`]. Returns
@@ -237,7 +258,7 @@ impl Delivery {
     pub(in crate::delivery::group) fn repeats(&self, earlier: &Self) -> bool {
         (self.offset, &self.route.queue) == (earlier.offset, &earlier.route.queue)
             || (self.reconsume_times() > 0 || is_retry_topic(&self.route.queue.0))
-                && self.id() == earlier.id()
+                && self.job_id() == earlier.job_id()
     }
 
     /// Tells the group whether work on the message has started. A message that has not started is

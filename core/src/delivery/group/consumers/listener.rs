@@ -368,7 +368,7 @@ impl ListenerLoop {
                     pause = pause.min(due - now);
                     continue;
                 }
-                let id = job.id();
+                let id = job.job_id();
                 let topic = job.topic();
                 let seconds = (now - call.since).as_secs();
                 call.is_reported = true;

@@ -80,7 +80,7 @@ impl Membership {
                     if failed.is_empty() {
                         let attempts = delivery.reconsume_times().unsigned_abs() + 1;
                         let topic = delivery.topic();
-                        warn_of_blocking_job(&group.name, &topic, &delivery.id(), attempts);
+                        warn_of_blocking_job(&group.name, &topic, &delivery.job_id(), attempts);
                     }
                     failed.push((offset, delivery.failed_attempts));
                 }

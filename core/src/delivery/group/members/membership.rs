@@ -324,7 +324,7 @@ impl Membership {
                 // Failed attempts can follow each other fast.
                 let failed = one.reconsume_times().unsigned_abs();
                 if failed == 0 || failed.saturating_add(ends).is_power_of_two() {
-                    warn_of_crashing_job(&self.group.name, &one.topic(), &one.id(), ends);
+                    warn_of_crashing_job(&self.group.name, &one.topic(), &one.job_id(), ends);
                 }
             }
             return true;
@@ -336,7 +336,7 @@ impl Membership {
     #[cold]
     fn dead_letter_after_crashes(&self, one: &Delivery, reason: &str) {
         let group = &*self.group.name;
-        let id = one.id();
+        let id = one.job_id();
         one.note_error(reason);
         match self.send_back(one, Outcome::DeadLetter) {
             Ok(_) => tracing::warn!(group, id, "a job becomes a dead letter: {reason}"),

@@ -138,12 +138,12 @@ impl Retry<'_> {
         let own =
             record.body().len() + record.topic_bytes().len() + record.own_properties_raw().len();
         let head = record.size_bytes() as usize - own + transition.topic(self.group).len();
-        let size_of_copy = |item: &BatchItem<'_>| {
-            let properties = CopyProperties::new(&original, item.properties, transition);
+        let size_of_copy = |(index, item): (usize, &BatchItem<'_>)| {
+            let properties = CopyProperties::new(&original, index, item.properties, transition);
             let encoded = |(name, value): &(&str, &str)| name.len() + value.len() + 2;
             head + item.body.len() + properties.pairs().iter().map(encoded).sum::<usize>()
         };
-        let copies: usize = items_of(message).iter().map(size_of_copy).sum();
+        let copies: usize = items_of(message).iter().enumerate().map(size_of_copy).sum();
         (copies as u64).saturating_sub(record.size_bytes().into())
     }
 
@@ -241,7 +241,7 @@ impl Retry<'_> {
         let topic = transition.topic(self.group);
         let queue_id = self.queue_id(writer, &topic, &original, transition)?;
         let mut last = None;
-        for item in items_of(message) {
+        for (index, item) in items_of(message).into_iter().enumerate() {
             let copy = Message {
                 queue_id,
                 flag: item.flag,
@@ -251,7 +251,7 @@ impl Retry<'_> {
                 reconsume_times: transition.failed_attempts(message.reconsume_times()),
                 ..Message::new(&topic, item.body)
             };
-            let mut properties = CopyProperties::new(&original, item.properties, transition);
+            let mut properties = CopyProperties::new(&original, index, item.properties, transition);
             last = loop {
                 let pairs = properties.pairs();
                 let copy = Message { due: properties.due, ..copy }.properties(&pairs);

@@ -125,6 +125,7 @@ const TABLE: &[(&str, &[Handling])] = &[
     (name::PROPERTY_ERRORS, &[NotForwarded, NotInherited, NotReturned]),
     (name::PROPERTY_TTL_END, &[NotInherited, NotReturned]),
     (name::PROPERTY_SNOOZES, &[NotInherited, NotReturned]),
+    (name::PROPERTY_ITEM, &[NotInherited]),
     // Messages that retention has moved.
     (name::PROPERTY_MOVED, &[NotAppended, NotRetried]),
     (name::PROPERTY_FIRST_OFFSET, &[NotAppended, NotRetried]),

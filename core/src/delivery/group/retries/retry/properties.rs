@@ -12,7 +12,7 @@ use crate::delivery::group::rules::record::{first_id, snoozes_of, ttl_end};
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_DELAY, PROPERTY_DELIVERED, PROPERTY_ERROR, PROPERTY_ERRORS,
-    PROPERTY_EXPIRES, PROPERTY_FIRST_OFFSET, PROPERTY_JOB, PROPERTY_MOVED,
+    PROPERTY_EXPIRES, PROPERTY_FIRST_OFFSET, PROPERTY_ITEM, PROPERTY_JOB, PROPERTY_MOVED,
     PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_OWN_PRIORITY, PROPERTY_PRIORITY, PROPERTY_REPLACES,
     PROPERTY_RETRY_TOPIC, PROPERTY_SNOOZES, PROPERTY_STORED, PROPERTY_TTL_END, PROPERTY_UNIQUE,
     PROPERTY_UNIQUE_KEY, PropertyIter,
@@ -21,7 +21,7 @@ use crate::types::message::Due;
 
 /// If a copy is too long, it loses these properties, in this order. [`PROPERTY_DELAY`] stands for
 /// any delay. Only if the copy still does not fit, it loses properties of the program.
-const DISPENSABLE: [&str; 14] = [
+const DISPENSABLE: [&str; 15] = [
     PROPERTY_ERRORS,
     PROPERTY_ERROR,
     PROPERTY_TTL_END,
@@ -29,6 +29,7 @@ const DISPENSABLE: [&str; 14] = [
     PROPERTY_STORED,
     PROPERTY_SNOOZES,
     PROPERTY_JOB,
+    PROPERTY_ITEM,
     PROPERTY_ORIGIN_MESSAGE_ID,
     PROPERTY_DELAY,
     PROPERTY_DELIVERED,
@@ -45,9 +46,11 @@ pub(super) struct CopyProperties<'m> {
 }
 
 impl<'m> CopyProperties<'m> {
-    /// `of_item` are the encoded properties of one message of an inner batch.
+    /// `index` and `of_item` are the place and the encoded properties of one message of an inner
+    /// batch.
     pub(super) fn new(
         original: &Original<'m>,
+        index: usize,
         of_item: &'m [u8],
         transition: Transition<'_>,
     ) -> Self {
@@ -70,6 +73,9 @@ impl<'m> CopyProperties<'m> {
             None => {}
         }
         copy.set_if_missing(PROPERTY_ORIGIN_MESSAGE_ID, message.offset_message_id());
+        if index > 0 {
+            copy.set(PROPERTY_ITEM, index.to_string());
+        }
         let has = |name| message.property(name).is_some();
         if copy.due != Due::Now || has(PROPERTY_JOB) || has(PROPERTY_UNIQUE) {
             copy.set(PROPERTY_JOB, first_id(&message.topic(), message));
