@@ -19,7 +19,8 @@ from pathlib import Path
 from harness.build_outputs import CHECKOUT
 
 COMPILER = "aarch64-linux-gnu-gcc"
-LIBRARIES = ("ld-linux-aarch64.so.1", "libc.so.6", "libm.so.6", "libgcc_s.so.1")
+# zig links for an older glibc, in which the threads have a library of their own.
+LIBRARIES = ("ld-linux-aarch64.so.1", "libc.so.6", "libm.so.6", "libpthread.so.0", "libgcc_s.so.1")
 MODULES = ("crc32c_generic", "virtio_pci", "virtio_blk", "9pnet_virtio", "9p", "ext4")
 DISK_BYTES = 8 << 30
 HANG_SECONDS = 900
