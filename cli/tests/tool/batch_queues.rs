@@ -40,6 +40,22 @@ fn indexes(arguments: &[&str]) -> Vec<u64> {
     objects(arguments).iter().map(|line| line["queue_offset"].as_u64().unwrap()).collect()
 }
 
+#[test]
+fn an_imported_dead_letter_of_a_batch_has_the_id_of_its_append() {
+    let (_directory, store) = batches();
+    let work = |topic, more: &[&str]| {
+        let words = ["work", &store, "-g", topic, "-t", topic, "--idle=0"];
+        stdout_of(&run(&[&words[..], more].concat()))
+    };
+    work("batches", &["--set=max_reconsume_times=0", "--", "false"]);
+    let mut letter = objects(&["cat", &store, "--json", "-t", "%DLQ%batches"]).remove(2);
+    assert_eq!(letter["properties"]["CAIRN_ITEM"], "2");
+    letter["topic"] = "again".into();
+    let import = ["append", &store, "--format=jsonl", "--ids"];
+    let id = stdout_of(&run_with_input(&import, format!("{letter}\n").as_bytes()));
+    assert_eq!(work("again", &["--", "printenv", "CAIRNLOG_JOB_ID"]), id);
+}
+
 fn queue_file(store: &str, start: u64) -> PathBuf {
     Path::new(store).join(format!("batchconsumequeue/batches/0/{start:020}"))
 }

@@ -6,12 +6,13 @@
 use super::pack::{has_inherited_mark, has_pack_mark};
 use super::properties::table::properties_that_are;
 use super::properties::{
-    PROPERTY_DUE, PROPERTY_JOB, PROPERTY_PACK, PROPERTY_PACK_HAS, PROPERTY_RULE, PROPERTY_UNIQUE,
+    PROPERTY_DUE, PROPERTY_ITEM, PROPERTY_JOB, PROPERTY_PACK, PROPERTY_PACK_HAS, PROPERTY_RULE,
+    PROPERTY_UNIQUE,
 };
 use super::reserved::{check_unreserved, replacement};
 use crate::runtime::error::Result;
 use crate::types::message::Message;
-use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
+use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC, group_of_failed};
 
 /// Whether [`own_properties`] may refuse a property, or leave one out.
 #[inline(always)]
@@ -43,6 +44,8 @@ pub fn own_properties<'m>(message: &Message<'m>) -> Result<Vec<(&'m str, &'m str
         _ if properties_that_are!(NotAppended).contains(&name) => false,
         PROPERTY_UNIQUE => message.topic == TIMER_TOPIC,
         PROPERTY_RULE => [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&message.topic),
+        // In another topic, the message gets a new id, to which nothing must be added.
+        PROPERTY_ITEM if !may_have_retries(message.topic) => false,
         PROPERTY_PACK => !has_inherited_mark(message),
         PROPERTY_PACK_HAS => has_pack_mark(message) && !has_inherited_mark(message),
         _ if is_record => true,
@@ -51,4 +54,8 @@ pub fn own_properties<'m>(message: &Message<'m>) -> Result<Vec<(&'m str, &'m str
         _ => !properties_that_are!(OfTheTimer).contains(&name),
     };
     Ok(message.properties.iter().copied().filter(|(name, _)| is_own(name)).collect())
+}
+
+fn may_have_retries(topic: &str) -> bool {
+    group_of_failed(topic).is_some() || [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&topic)
 }
