@@ -22,9 +22,9 @@ from harness.scratch import scratch
 
 def interpreter() -> str:
     """Under root, one test runs the tool as another user, who needs access to Python."""
-    folders = Path(sys.executable).resolve().parents
-    if os.geteuid() != 0 or all(folder.stat().st_mode & 0o001 for folder in folders):
-        return sys.executable
+    python = Path(sys.executable).resolve()
+    if os.geteuid() != 0 or all(folder.stat().st_mode & 0o001 for folder in python.parents):
+        return str(python)
     of_system = shutil.which(f"python3.{sys.version_info.minor}", path=os.defpath)
     return of_system or sys.exit("python-tool: set PYTHON to a Python that every user can run")
 
