@@ -123,11 +123,16 @@ fn each_line_of_a_pack_has_its_id_and_its_run_of_a_command() {
     // The first attempt fails at the last message.
     let script = r#"echo $CAIRNLOG_JOB_ID; [ "$(cat)$CAIRNLOG_ATTEMPT" != c1 ]"#;
     let work = ["work", &store, "-g=H", "-t=T", "--set=retry_delays=1ms", "--idle=0"];
+    let job = ids.lines().next().unwrap();
+    let ids = format!("{job}\n{job}-1\n{job}-2\n");
     let mut seen = String::new();
     while seen.len() < 2 * ids.len() {
         seen += &stdout_of(&run(&[&work[..], &["--", "sh", "-c", script]].concat()));
     }
     assert_eq!(seen, ids.repeat(2));
+    let last = format!("{job}-2");
+    assert_eq!(stdout_of(&run(&["query", &store, "--id", &last])), "c\n");
+    assert!(stdout_of(&run(&["jobs", &store, "-g=H", "--id", &last])).contains("finished"));
 }
 
 #[test]

@@ -16,6 +16,7 @@ use crate::files::codec::pack::MAX_PACKED_MESSAGES;
 use crate::files::codec::{RecordView, fnv_1a};
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::sorted_set::Entry;
+use crate::job_types::item_id::job_id_of;
 use crate::job_types::row_id::RowId;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::{HALF_TOPIC, OP_TOPIC, SCHEDULE_TOPIC};
@@ -138,6 +139,7 @@ impl Table {
     /// The store host and the physical offset that a message id has, or that the id of a row leads
     /// to.
     pub(crate) fn decode_id(&self, id: &str) -> Result<Option<(SocketAddr, PhysicalOffset)>> {
+        let id = job_id_of(id);
         let Some(row) = RowId::parse(id.as_bytes()) else {
             return check_names_no_packed(&self.log, id).map(|()| decode_offset_message_id(id));
         };

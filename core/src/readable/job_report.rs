@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::StoreReader;
 use crate::delivery::group::JobInfo;
 use crate::delivery::group::backlog::outcome::{Evidence, Outcomes};
+use crate::job_types::item_id::job_id_of;
 use crate::job_types::jobs::{JobOutcome, JobState};
 use crate::runtime::error::Result;
 
@@ -31,6 +32,7 @@ impl StoreReader {
     /// Those of [`StoreReader::job`].
     #[doc(hidden)]
     pub fn job_report(&self, group: &str, id: &str) -> Result<Option<JobReport>> {
+        let id = job_id_of(id);
         self.with_jobs(true, |source| {
             let positions = Arc::new(self.positions()?);
             source.jobs.set_groups(&positions);

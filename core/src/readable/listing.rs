@@ -6,6 +6,7 @@ use super::StoreReader;
 use crate::collections::{OrderedMap, OrderedSet};
 use crate::delivery::group::backlog::{JobSource, SavedPositions, Selection};
 use crate::delivery::group::{JobInfo, JobPage, has_failed_jobs_of};
+use crate::job_types::item_id::job_id_of;
 use crate::job_types::jobs::{JobQuery, JobSet, JobState, SeriesInfo, WorkerInfo};
 use crate::jobs::Rule;
 use crate::runtime::error::Result;
@@ -68,7 +69,7 @@ impl StoreReader {
         self.with_jobs(true, |source| {
             let positions = Arc::new(self.positions()?);
             source.jobs.set_groups(&positions);
-            self.job_in(source, &positions, group, id)
+            self.job_in(source, &positions, group, job_id_of(id))
         })
     }
 

@@ -35,6 +35,7 @@ use crate::files::clock::{Clock, SystemClock};
 use crate::files::mapped::MappedFileQueue;
 use crate::filter::Filter;
 use crate::indexes::consume_queue::without_queues;
+use crate::job_types::item_id::message_id_of;
 use crate::jobs::Identity;
 use crate::opening::Dispatching;
 use crate::options::StoreOptions;
@@ -590,6 +591,7 @@ impl ReadableStore {
     ///
     /// Those of [`ReadableStore::query_key`].
     pub fn find_by_message_id(&self, topic: &str, id: &str) -> Result<Option<MessageView>> {
+        let id = &*message_id_of(id);
         if let WrittenBy::Cluster(queues) = &self.written_by {
             return queues.find_by_message_id(topic, id);
         }

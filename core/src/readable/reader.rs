@@ -15,6 +15,7 @@ use crate::files::lock::is_locked;
 use crate::files::mapped::MappedFile;
 use crate::indexes::consume_queue::ConsumeQueues;
 use crate::indexes::index::{Index, IndexSettings};
+use crate::job_types::item_id::message_id_of;
 use crate::log_reader::LogFile;
 use crate::options::{RetentionRule, StoreOptions};
 use crate::replication::ReplicationStatus;
@@ -166,6 +167,7 @@ impl StoreReader {
     ///
     /// Those of [`ReadableStore::query_key`].
     pub fn find_message(&self, id: &str) -> Result<Option<MessageView>> {
+        let id = &*message_id_of(id);
         if let Some(message) = self.reading_now()?.find_by_offset_id(id)? {
             return Ok(Some(message));
         }

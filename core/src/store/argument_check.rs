@@ -7,6 +7,7 @@ use crate::delivery::delay::Recurrence;
 use crate::delivery::group::ConsumerOptions;
 use crate::engine::purging::check_is_not_of_store;
 use crate::files::clock::{Clock, SystemClock};
+use crate::job_types::item_id::job_id_of;
 use crate::jobs::check_id;
 use crate::runtime::error::Result;
 use crate::state::consumer_offsets::check_group;
@@ -33,7 +34,7 @@ impl Store {
     /// Fails if no job can have this id.
     #[doc(hidden)]
     pub fn check_job_id(id: &str) -> Result<()> {
-        check_id(id)
+        check_id(job_id_of(id))
     }
 
     /// Fails if [`Store::consumer`] refuses these arguments in every store.

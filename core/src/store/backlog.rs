@@ -1,6 +1,7 @@
 //! The counts of a group's jobs, and its dead letters.
 
 use super::Store;
+use crate::job_types::item_id::job_id_of;
 use crate::job_types::jobs::{Backlog, GroupBacklog};
 use crate::runtime::error::Result;
 #[cfg(doc)]
@@ -73,7 +74,7 @@ impl Store {
     ///   dead letter.
     /// - Those of [`Store::retry_dead_letters`].
     pub fn retry_dead_letter(&self, group: &str, id: &str) -> Result<bool> {
-        self.backend().retry_dead_letter(group, id)
+        self.backend().retry_dead_letter(group, job_id_of(id))
     }
 
     /// Deletes one dead letter durably. Returns whether there was one with this id. Its record
@@ -85,6 +86,6 @@ impl Store {
     /// - [`Status::GroupIllegal`]: there can be no such group.
     /// - Those of [`crate::ReadableStore::read`] and [`Store::persist_offsets`].
     pub fn delete_dead_letter(&self, group: &str, id: &str) -> Result<bool> {
-        self.backend().delete_dead_letter(group, id)
+        self.backend().delete_dead_letter(group, job_id_of(id))
     }
 }

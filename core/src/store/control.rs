@@ -1,6 +1,7 @@
 //! Finds and revokes jobs in any state.
 
 use super::Store;
+use crate::job_types::item_id::job_id_of;
 use crate::job_types::jobs::JobState;
 use crate::runtime::error::Result;
 #[cfg(doc)]
@@ -38,7 +39,7 @@ impl Store {
     ///   `consume_queue_enable` off.
     /// - [`Status::GroupIllegal`]: there can be no group with this name.
     pub fn job_state(&self, group: &str, id: &str) -> Result<JobState> {
-        self.backend().job_state(group, id)
+        self.backend().job_state(group, job_id_of(id))
     }
 
     /// Cancels the jobs of a topic that have a key or an id and are not running: those that are
@@ -80,7 +81,7 @@ impl Store {
     /// - [`Status::InvalidArgument`]: `id` is no message id.
     /// - Those of [`Store::cancel_ready`].
     pub fn cancel_job(&self, id: &str) -> Result<bool> {
-        self.backend().cancel_job(id)
+        self.backend().cancel_job(job_id_of(id))
     }
 
     /// Removes all jobs that were appended to a topic before this call, for all groups: scheduled

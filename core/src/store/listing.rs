@@ -2,6 +2,7 @@
 
 use super::{Store, StoreHandle};
 use crate::delivery::group::{JobInfo, JobPage};
+use crate::job_types::item_id::job_id_of;
 use crate::job_types::jobs::{Backlog, GroupBacklog, JobQuery, JobSet, SeriesInfo, WorkerInfo};
 use crate::readable::StoreReader;
 use crate::runtime::error::Result;
@@ -113,7 +114,7 @@ impl Store {
     ///
     /// Those of [`Store::job_state`] and [`crate::ReadableStore::read`].
     pub fn job(&self, group: &str, id: &str) -> Result<Option<JobInfo>> {
-        self.backend().job(group, id)
+        self.backend().job(group, job_id_of(id))
     }
 
     /// Lists the series of one topic or of all, sorted by topic and key.

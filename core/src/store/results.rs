@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use super::Store;
 use crate::backend::ResultLookup;
 use crate::delivery::read::WaitFuture;
+use crate::job_types::item_id::job_id_of;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::watermark::Watermark;
 use crate::types::status::Status;
@@ -143,6 +144,7 @@ impl Store {
 
     fn poll_result_within(&self, group: &str, id: &str, timeout: Duration) -> Result<PolledResult> {
         let backend = self.backend();
+        let id = job_id_of(id);
         let mut watched = None;
         loop {
             let (job, look_again_in) = match backend.look_up_result(group, id, timeout)? {

@@ -1,6 +1,7 @@
 //! Pauses groups, runs jobs before their time, and retries or deletes the jobs of one topic.
 
 use super::Store;
+use crate::job_types::item_id::job_id_of;
 use crate::job_types::jobs::{JobChange, JobQuery, JobSet};
 use crate::runtime::error::Result;
 #[cfg(doc)]
@@ -57,7 +58,7 @@ impl Store {
     ///
     /// Those of [`Store::job_state`] and [`Store::run_series_now`].
     pub fn run_now(&self, group: &str, id: &str) -> Result<bool> {
-        self.backend().run_now(group, id)
+        self.backend().run_now(group, job_id_of(id))
     }
 
     /// Delivers one extra run of a series now. Its next run keeps its time. Returns whether there
@@ -78,7 +79,7 @@ impl Store {
     ///
     /// Those of [`Store::cancel_job`].
     pub fn skip_run(&self, id: &str) -> Result<bool> {
-        self.backend().skip_run(id)
+        self.backend().skip_run(job_id_of(id))
     }
 
     /// Makes the jobs ready that a group has waiting in a topic, and returns their number. The next

@@ -1,10 +1,11 @@
 //! The fields that retries and dead letters keep from the failed message.
 
 use std::path::Path;
+use std::time::Duration;
 
 use cairnlog::{
-    Consumer, ConsumerOptions, Delivery, EncodedBatch, Message, MessageView, PROPERTY_ERROR,
-    StartFrom, Store, encode_batch_item,
+    Consumer, ConsumerOptions, Delivery, EncodedBatch, JobState, Message, MessageView,
+    PROPERTY_ERROR, StartFrom, Status, Store, encode_batch_item,
 };
 
 use crate::common::{LONG, patient_options};
@@ -110,16 +111,27 @@ fn each_message_of_an_inner_batch_keeps_its_own_id() {
     let consumer = join(&store, "g", "t", 2);
     let batch = next(&consumer);
     let messages = batch.message().unpack().unwrap();
-    let ids: Vec<_> = messages.iter().map(MessageView::offset_message_id).collect();
+    let ids = ["", "-1", "-2"].map(|index| batch.id() + index);
+    for (id, message) in ids.iter().zip(messages) {
+        let found = store.find_by_message_id("t", id).unwrap().unwrap();
+        assert_eq!(found.offset_message_id(), message.offset_message_id());
+        assert_eq!(store.job_state("g", id).unwrap(), JobState::Running);
+    }
     assert!(consumer.retry_later(&batch).unwrap());
     for _ in 0..2 {
         let retries = [(); 3].map(|()| next(&consumer));
-        assert_eq!(retries.each_ref().map(Delivery::id), *ids);
+        assert_eq!(retries.each_ref().map(Delivery::id), ids);
         retries.iter().for_each(|retry| assert!(consumer.retry_later(retry).unwrap()));
     }
     let undertaker = join(&store, "undertaker", "%DLQ%g", 0);
     let letters = [(); 3].map(|()| next(&undertaker));
-    assert_eq!(letters.each_ref().map(Delivery::id), *ids);
+    assert_eq!(letters.each_ref().map(Delivery::id), ids);
+    assert_eq!(store.job("g", &ids[2]).unwrap().unwrap().state, JobState::Dead);
+    let result = store.result("g", &ids[2], Duration::ZERO);
+    assert_eq!(result.unwrap_err().status(), Status::JobDead);
+    assert!(store.retry_dead_letter("g", &ids[2]).unwrap());
+    let again = next(&consumer);
+    assert!(store.cancel_job(&ids[1]).unwrap() && again.is_cancelled());
 
     let forwarded = Message::new("other", b"x").properties(&[("CAIRN_ITEM", "2")]);
     let id = store.append(&forwarded).unwrap().offset_message_id();

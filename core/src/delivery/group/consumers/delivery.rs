@@ -13,12 +13,13 @@ use crate::delivery::group::rules::errors::{MAX_ERROR_BYTES, Reason};
 use crate::delivery::group::rules::record::{first_id, first_topic, is_copy_of_delivered};
 use crate::delivery::group::rules::state::{Address, QueueKey};
 use crate::files::codec::properties::{PROPERTY_ITEM, PROPERTY_OUTBOX_ID};
+use crate::job_types::item_id::item_id;
 use crate::jobs::Identity;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
 use crate::sys::sync::Mutex;
 use crate::types::names::is_retry_topic;
-use crate::types::offset::{PhysicalOffset, decode_offset_message_id, offset_message_id};
+use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
 /// The most errors that a consumer keeps. Those of messages that it acknowledges are never taken.
@@ -86,8 +87,8 @@ impl Delivery {
     /// with a delay level in a store without the preset `jobs`, has the
     /// [`MessageView::offset_message_id`] of its first attempt. Calls that take an id accept both.
     ///
-    /// The messages of an inner batch are retried one by one, each with the id that a scan gives
-    /// it. Calls that take an id need that of the batch.
+    /// The messages of an inner batch are retried one by one. From the second one on, the id then
+    /// ends with a dash and the index, as in `-1`. In calls on jobs, it stands for the batch.
     #[must_use]
     pub fn id(&self) -> String {
         self.id_of_item(0)
@@ -97,13 +98,8 @@ impl Delivery {
     #[doc(hidden)]
     #[must_use]
     pub fn id_of_item(&self, index: u64) -> String {
-        let id = self.job_id();
         let own = self.message.property(PROPERTY_ITEM).and_then(|own| own.parse().ok());
-        let index = index.saturating_add(own.unwrap_or(0));
-        let first = (index > 0).then(|| decode_offset_message_id(&id)).flatten();
-        first.map_or(id, |(host, first)| {
-            offset_message_id(host, PhysicalOffset::new(first.get().saturating_add(index)))
-        })
+        item_id(self.job_id(), index.saturating_add(own.unwrap_or(0)))
     }
 
     /// The id by which the store knows the job. The messages of an inner batch share it.
