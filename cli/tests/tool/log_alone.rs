@@ -43,7 +43,7 @@ const WITH_WORK: &[Form] = &[
 #[derive(Debug, Clone, Copy)]
 enum Library {
     Small,
-    /// It also has delayed messages for the topic `mails`.
+    /// It also has delayed messages for the topic `mails`, from a time when it had queues.
     Full,
 }
 
@@ -82,12 +82,14 @@ impl Scene {
                 id
             }
             Library::Full => {
-                let store = Store::open(&path, &options(false)).unwrap();
+                let store = Store::open(&path, &options(true)).unwrap();
                 let id = fill(&|message| store.append(message).unwrap().offset_message_id());
                 let mail = Message::new("mails", b"later").keys(&["ada"]);
                 store.append(&mail.delay_level(18)).unwrap();
                 store.append(&mail.delay(std::time::Duration::from_secs(86_400))).unwrap();
                 store.close().unwrap();
+                go_back(&path);
+                Store::open(&path, &options(false)).unwrap().close().unwrap();
                 id
             }
         };
@@ -390,7 +392,7 @@ fn a_program_that_shares_the_store_keeps_it_without_queues() {
     shared.shared = true;
     let store = Store::open(&scene.path, &shared).unwrap();
     stdout_of(&scene.tool("append DIR -t other < plain"));
-    stdout_of(&scene.tool("append DIR -t other --delay 1h < later"));
+    assert_fails(&scene.tool("append DIR -t other --delay 1h < later"), 1, &["without queues"]);
     assert_fails(&scene.tool("cancel DIR orders none"), 1, &["no message with key"]);
     assert_eq!(stdout_of(&scene.tool("groups DIR -g audit --job ID")), "ready\n");
     assert_fails(&scene.tool("consume DIR -g audit -t orders"), 1, &["consume_queue_enable off"]);

@@ -17,6 +17,7 @@ use super::producer::Producer;
 use crate::collections::{OrderedMap, Sort};
 use crate::delivery::read::{QueueBatch, ReadRequest, RemoteQueues, TimeBoundary};
 use crate::files::codec::properties::PROPERTY_UNIQUE_KEY;
+use crate::jobs::Identity;
 use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{Signal, Wake};
@@ -595,7 +596,11 @@ impl RemoteQueues for Queues {
 
     fn find_by_message_id(&self, topic: &str, id: &str) -> Result<Option<MessageView>> {
         match self.with_offset_id(topic, id)? {
-            Some((_, message)) => Ok(Some(message).filter(|message| message.topic() == topic)),
+            Some((_, message)) => {
+                let waits =
+                    Identity::of_delayed(&message.record()).is_some_and(|it| it.topic == topic);
+                Ok((message.topic() == topic || waits).then_some(message))
+            }
             None => Ok(self.query_key(topic, id, (0, i64::MAX), 1)?.pop()),
         }
     }

@@ -11,6 +11,7 @@ use crate::types::message::{Due, Message};
 use crate::types::names::TIMER_TOPIC;
 use crate::types::offset::{AppendResult, PhysicalOffset};
 use crate::types::status::Status;
+use crate::writer::nothing_can_wait;
 
 impl Scheduling for Engine {
     fn delays(&self, query: &DelayQuery<'_>) -> Result<DelayedMessages> {
@@ -67,7 +68,6 @@ impl Engine {
     }
 
     pub(super) fn check_has_jobs(&self) -> Result<()> {
-        let what = "the store was opened without queues, so no message can wait";
-        self.delays.as_ref().map(|_| ()).ok_or_else(|| Error::new(Status::InvalidArgument, what))
+        self.delays.as_ref().map(|_| ()).ok_or_else(nothing_can_wait)
     }
 }

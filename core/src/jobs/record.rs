@@ -89,6 +89,11 @@ impl<'a> Identity<'a> {
         JobProperties::of(record).identity(record)
     }
 
+    /// `None` unless the record waits for a time or a delay level, or has waited.
+    pub(crate) fn of_delayed(record: &RecordView<'a>) -> Option<Self> {
+        [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&&*record.topic()).then(|| Self::of(record))
+    }
+
     /// The store host that an id with this physical offset must have to name `record`, which is at
     /// this offset, or a later record of the job there. With another host, it names a lost record.
     pub(crate) fn host_at(record: &RecordView<'a>, offset: PhysicalOffset) -> SocketAddr {

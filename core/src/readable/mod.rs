@@ -585,7 +585,8 @@ impl ReadableStore {
     /// client gave it. A message without a unique key is also found by its other keys. `None` if
     /// there is no such message in this topic.
     ///
-    /// If retention has deleted the message of a job, its newest record stands for it.
+    /// The id of a delayed message finds the record in which it waits, or has waited. If retention
+    /// has deleted the message of a job, its newest record stands for it.
     ///
     /// # Errors
     ///
@@ -596,7 +597,11 @@ impl ReadableStore {
             return queues.find_by_message_id(topic, id);
         }
         if let Some(message) = self.reading_now()?.find_by_offset_id(id)? {
-            return Ok(Some(message).filter(|message| message.topic() == topic));
+            let waits = || {
+                Identity::of_delayed(&message.record())
+                    .is_some_and(|job| job.topic == topic && !self.is_deleted(&job))
+            };
+            return Ok((message.topic() == topic || waits()).then_some(message));
         }
         if let Some(later) = self.later_record(id)? {
             let job = Identity::of(&later.record());

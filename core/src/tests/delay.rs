@@ -53,6 +53,37 @@ fn pairs<'a>(record: &RecordView<'a>) -> Vec<(&'a [u8], &'a [u8])> {
     pairs
 }
 
+fn delayed_in_each_way() -> [Message<'static>; 2] {
+    let message = Message::new("orders", b"later");
+    [message.delay_level(1), Message { due: crate::Due::After(Duration::from_secs(60)), ..message }]
+}
+
+#[test]
+fn a_store_without_queues_refuses_a_delay() {
+    let mut scene = Scene::new(FlushMode::Async);
+    scene.options.consume_queue_enable = false;
+    let store = scene.open().unwrap();
+    let end = store.max_offset();
+    for message in delayed_in_each_way() {
+        let error = store.append(&message).unwrap_err();
+        assert!(error.to_string().contains("no message can wait"), "{error}");
+    }
+    assert_eq!(store.max_offset(), end);
+}
+
+#[test]
+fn a_delayed_message_is_found_in_its_topic_by_the_id_of_its_append() {
+    let scene = Scene::new(FlushMode::Async);
+    let store = scene.open().unwrap();
+    let ids = delayed_in_each_way().map(|it| store.append(&it).unwrap().offset_message_id());
+    for id in &ids {
+        assert_eq!(store.find_by_message_id("orders", id).unwrap().unwrap().body(), b"later");
+        assert!(store.find_by_message_id("other", id).unwrap().is_none());
+    }
+    store.delete_topic("orders").unwrap();
+    assert!(ids.iter().all(|id| store.find_by_message_id("orders", id).unwrap().is_none()));
+}
+
 /// A delayed message gives the same record as in RocketMQ. The order of the properties may differ,
 /// because Java writes them in the order of a hash map.
 #[test]

@@ -24,6 +24,7 @@ impl Writer {
         now_ms: i64,
     ) -> Result<AppendResult> {
         let builder = records.builder();
+        self.check_can_wait(builder)?;
         let own_delay = with_begin(builder.own_delay(level), self.begin_of_delay(now_ms));
         let Delayed { record: new_record, queue_id } =
             builder.delayed(message, topic, real_queue_id, level, &own_delay)?;

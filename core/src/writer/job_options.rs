@@ -182,6 +182,11 @@ impl Writer {
         )
     }
 
+    /// Fails for a new message with a delay that this store would never deliver.
+    pub(super) fn check_can_wait(&self, builder: &RecordBuilder) -> Result<()> {
+        if self.jobs.is_none() && builder.are_new() { Err(nothing_can_wait()) } else { Ok(()) }
+    }
+
     /// Writes a message that waits in RocketMQ's timer, with these properties.
     fn write_timed(
         &self,
@@ -190,6 +195,7 @@ impl Writer {
         properties: Vec<(&str, &str)>,
         now_ms: i64,
     ) -> Result<AppendResult> {
+        self.check_can_wait(records.builder())?;
         let due_ms = message.due.at_ms(now_ms);
         let own_delay = match message.due {
             Due::After(delay) => encode_own_delay(delay),
@@ -211,6 +217,11 @@ impl Writer {
         let queue = (TIMER_TOPIC, 0);
         self.track_job_record(|| self.write_waiting(records, &new_record, queue, topic, queue_id))
     }
+}
+
+pub(crate) fn nothing_can_wait() -> Error {
+    let what = "the store was opened without queues, so no message can wait";
+    Error::new(Status::InvalidArgument, what)
 }
 
 /// Whether this is the first record of a job from an outbox.

@@ -27,7 +27,7 @@ use cairnlog_log::Log;
 use cairnlog_log::internals::{Finish, JobWriter, Limits, RecordWriter, TopicTable, check_topic};
 
 pub(crate) use deduplicator::{Deduplicator, repeated};
-pub(crate) use job_options::{Extras, check_message};
+pub(crate) use job_options::{Extras, check_message, nothing_can_wait};
 pub(crate) use queues::priorities_of;
 pub(crate) use unique_key::KeyGenerator;
 

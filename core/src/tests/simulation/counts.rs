@@ -8,7 +8,6 @@ use super::model::{Attempt, Between, Source, State};
 use super::plan::{GROUPS, SUBSCRIPTIONS, groups_of};
 use super::plan::{KEYS, TOPICS};
 use super::run::Run;
-use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::{Backlog, JobState, decode_offset_message_id};
 
 /// The states that `backlog` counts.
@@ -46,10 +45,7 @@ impl Run {
         if !model.attempts_of(index).any(is_kept) || model.attempts_of(index).any(is_dropped) {
             return Ok(());
         }
-        // The id of a job that was scheduled names the record in which it has waited.
-        let mut topics = [TOPICS[job.topic], TIMER_TOPIC, SCHEDULE_TOPIC].into_iter();
-        let found =
-            topics.find_map(|topic| store.find_by_message_id(topic, id).transpose()).transpose()?;
+        let found = store.find_by_message_id(TOPICS[job.topic], id)?;
         let is_found = found.is_some_and(|message| label_of(&message) == job.label);
         ensure!(is_found, "a job is not found by its id", "{}", text());
         if let Some(key) = job.key.filter(|_| !model.is_scheduled(index)) {
