@@ -118,29 +118,37 @@ impl Engine {
     }
 
     /// Like [`Steering::run_now`]. The first record that it appends gets the mark of `sender`.
-    pub(crate) fn run_now_for(&self, sender: Option<&str>, group: &str, id: &str) -> Result<bool> {
+    pub(crate) fn run_now_for(
+        &self,
+        mut sender: Option<&str>,
+        group: &str,
+        id: &str,
+    ) -> Result<bool> {
         self.check_steering().and(check_group(group))?;
         let writer = &self.writer;
         let groups = self.all_groups()?;
         let end = self.commit_appends();
         let has_waited = writer.with_job_table_and_time(|table, now_ms| {
-            let Some(found) = writer.jobs()?.state_in_group(table, id, group)? else {
-                return Ok(false);
-            };
-            let record = found.message.record();
-            match (found.state, table.at(record.physical_offset().get())?) {
-                (JobState::Scheduled, Some(row)) => {
-                    deliver_now(writer, table, row, &record, now_ms, sender).map(|()| true)
+            let mut has_waited = false;
+            for found in writer.jobs()?.states_of_items(table, id, group)? {
+                let record = found.message.record();
+                match (found.state, table.at(record.physical_offset().get())?) {
+                    (JobState::Scheduled, Some(row)) => {
+                        deliver_now(writer, table, row, &record, now_ms, sender.take())?;
+                        has_waited = true;
+                    }
+                    (JobState::Ready, _) => {
+                        let is_own = |topic: &str, queue_id, offset| {
+                            (topic, queue_id) == (&*record.topic(), record.queue_id())
+                                && found.queue_offsets().contains(&offset)
+                        };
+                        let now = writer.clock.now();
+                        has_waited |= groups.count_backoffs(group, is_own, now, true) > 0;
+                    }
+                    _ => {}
                 }
-                (JobState::Ready, _) => {
-                    let is_own = |topic: &str, queue_id, offset| {
-                        (topic, queue_id) == (&*record.topic(), record.queue_id())
-                            && found.queue_offsets().contains(&offset)
-                    };
-                    Ok(groups.count_backoffs(group, is_own, writer.clock.now(), true) > 0)
-                }
-                _ => Ok(false),
             }
+            Ok(has_waited)
         })?;
         self.publish_changes(end).map(|()| has_waited)
     }

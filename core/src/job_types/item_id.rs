@@ -4,7 +4,15 @@
 
 use std::borrow::Cow;
 
+use cairnlog_log::MessageView;
+
+use crate::files::codec::properties::PROPERTY_ITEM;
 use crate::types::offset::{PhysicalOffset, decode_offset_message_id, offset_message_id};
+
+/// The index that the copy of a message had in its inner batch. 0 for any other message.
+pub(crate) fn item_index(message: &MessageView) -> u64 {
+    message.property(PROPERTY_ITEM).and_then(|index| index.parse().ok()).unwrap_or(0)
+}
 
 /// The id of a job's message with an index. The first message has the id of the job.
 pub(crate) fn item_id(job: String, index: u64) -> String {

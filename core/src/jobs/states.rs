@@ -10,7 +10,9 @@ use super::Jobs;
 use super::apply::hash_in;
 use super::record::{Identity, JobProperties, Rule};
 use super::table::{Table, kind};
+use crate::collections::OrderedMap;
 use crate::files::codec::RecordView;
+use crate::job_types::item_id::item_index;
 use crate::job_types::jobs::JobState;
 use crate::job_types::row_id::RowId;
 use crate::runtime::error::{Error, Result};
@@ -86,6 +88,14 @@ impl RecordState {
     }
 }
 
+/// Of the states of several records, the oldest first, the one that counts.
+fn decisive(mut states: Vec<RecordState>) -> Option<RecordState> {
+    let index_of = |state| states.iter().rposition(|one| one.state == state);
+    let open = UNFINISHED.into_iter().chain([JobState::Dead]).find_map(index_of);
+    states.truncate(open.map_or(usize::MAX, |at| at + 1));
+    states.pop().filter(|one| one.state != JobState::Unknown)
+}
+
 /// Whether a job with these states holds a key that counts until it is finished. Beside the groups
 /// of its topic, a job must not keep their jobs out if it only waits for the next group, or for one
 /// that was left behind.
@@ -119,11 +129,38 @@ impl Jobs {
     ) -> Result<Option<RecordState>> {
         check_id(id)?;
         let Some(id) = table.find_id(id)? else { return Ok(None) };
-        let mut found = self.states(table, id, &[Some(group.to_owned())])?;
-        let index_of = |state| found.iter().rposition(|one| one.state == state);
-        let open = UNFINISHED.into_iter().chain([JobState::Dead]).find_map(index_of);
-        found.truncate(open.map_or(usize::MAX, |at| at + 1));
-        Ok(found.pop().filter(|one| one.state != JobState::Unknown))
+        self.states(table, id, &[Some(group.to_owned())]).map(decisive)
+    }
+
+    /// Like [`Self::state_in_group`], for each message of an inner batch that has been split. Any
+    /// other job has one state at most.
+    pub(crate) fn states_of_items(
+        &self,
+        table: &mut Table,
+        id: &str,
+        group: &str,
+    ) -> Result<Vec<RecordState>> {
+        check_id(id)?;
+        let Some(id) = table.find_id(id)? else { return Ok(Vec::new()) };
+        let mut items = OrderedMap::<u64, Vec<_>>::new();
+        for one in self.states(table, id, &[Some(group.to_owned())])? {
+            items.entry(item_index(&one.message)).or_default().push(one);
+        }
+        Ok(items.into_values().filter_map(decisive).collect())
+    }
+
+    /// The state of an inner batch that has been split, if a message of it is unfinished or dead.
+    pub(crate) fn state_of_open_batch(
+        &self,
+        table: &mut Table,
+        id: &str,
+        group: &str,
+    ) -> Result<Option<RecordState>> {
+        if table.records_with(id)?.iter().all(|record| item_index(record) == 0) {
+            return Ok(None);
+        }
+        let found = self.state_in_group(table, id, group)?;
+        Ok(found.filter(|one| one.is_unfinished() || one.state == JobState::Dead))
     }
 
     /// The states of the records of a job in all groups of its topic.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairnlog::{
     Consumer, ConsumerOptions, Delivery, EncodedBatch, JobState, Message, MessageView,
-    PROPERTY_ERROR, StartFrom, Status, Store, encode_batch_item,
+    PROPERTY_ERROR, PolledResult, StartFrom, Status, Store, encode_batch_item,
 };
 
 use crate::common::{LONG, patient_options};
@@ -15,6 +15,7 @@ in_each_role!(
     the_flags_of_the_body_stay,
     an_inner_batch_comes_back_message_by_message,
     each_message_of_an_inner_batch_keeps_its_own_id,
+    a_split_batch_runs_now_and_has_a_result_only_as_a_whole,
     a_forwarded_retry_names_the_topic_to_which_it_was_forwarded,
     a_message_at_the_limits_can_fail,
     a_copy_has_the_error_of_the_last_try_only,
@@ -136,6 +137,26 @@ fn each_message_of_an_inner_batch_keeps_its_own_id() {
     let forwarded = Message::new("other", b"x").properties(&[("CAIRN_ITEM", "2")]);
     let id = store.append(&forwarded).unwrap().offset_message_id();
     assert_eq!(next(&join(&store, "h", "other", 0)).id(), id);
+}
+
+fn a_split_batch_runs_now_and_has_a_result_only_as_a_whole() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let items = cairnlog::encode_batch(&[Message::new("t", b"x"); 3]).unwrap();
+    let batch = EncodedBatch { shared: Message::new("t", b""), items: &items };
+    let id = store.append_inner_batch(&batch).unwrap().offset_message_id();
+    let consumer = join(&store, "g", "t", 2);
+    assert!(next(&consumer).retry_after(Duration::from_hours(1)).unwrap());
+    assert!(store.run_now("g", &format!("{id}-1")).unwrap());
+    let [first, second, third] = [(); 3].map(|()| next(&consumer));
+
+    assert!(first.acknowledge_with_result(b"done").unwrap());
+    assert!(matches!(store.poll_result("g", &id), Ok(PolledResult::Unfinished(_))));
+    assert!(second.give_up().unwrap() && third.acknowledge_with_result(b"later").unwrap());
+    assert_eq!(store.result("g", &id, LONG).unwrap_err().status(), Status::JobDead);
+    assert!(store.retry_dead_letter("g", &id).unwrap());
+    assert!(next(&consumer).acknowledge_with_result(b"last").unwrap());
+    assert_eq!(store.result("g", &id, LONG).unwrap().unwrap(), b"done");
 }
 
 fn a_forwarded_retry_names_the_topic_to_which_it_was_forwarded() {

@@ -65,6 +65,17 @@ pub(crate) struct Outcomes<'a> {
 
 impl Outcomes<'_> {
     pub(crate) fn evidence(&self, table: &mut Table, group: &str, id: &str) -> Result<Evidence> {
+        let evidence = self.first_evidence(table, group, id)?;
+        // One message of an inner batch can have stored a result before the others have ended.
+        if matches!(evidence, Evidence::Result(_))
+            && let Some(open) = self.jobs.state_of_open_batch(table, id, group)?
+        {
+            return Ok(self.without_result(group, open));
+        }
+        Ok(evidence)
+    }
+
+    fn first_evidence(&self, table: &mut Table, group: &str, id: &str) -> Result<Evidence> {
         let mut stored = table.result(&result_key(group, id))?;
         if let Some(record) = stored.as_ref().and_then(|it| it.kept_at(self.now_ms)) {
             return Ok(Evidence::Result(record.clone()));

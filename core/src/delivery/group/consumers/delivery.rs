@@ -12,8 +12,8 @@ use crate::delivery::group::retries::backoff::Failure;
 use crate::delivery::group::rules::errors::{MAX_ERROR_BYTES, Reason};
 use crate::delivery::group::rules::record::{first_id, first_topic, is_copy_of_delivered};
 use crate::delivery::group::rules::state::{Address, QueueKey};
-use crate::files::codec::properties::{PROPERTY_ITEM, PROPERTY_OUTBOX_ID};
-use crate::job_types::item_id::item_id;
+use crate::files::codec::properties::PROPERTY_OUTBOX_ID;
+use crate::job_types::item_id::{item_id, item_index};
 use crate::jobs::Identity;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
@@ -98,8 +98,7 @@ impl Delivery {
     #[doc(hidden)]
     #[must_use]
     pub fn id_of_item(&self, index: u64) -> String {
-        let own = self.message.property(PROPERTY_ITEM).and_then(|own| own.parse().ok());
-        item_id(self.job_id(), index.saturating_add(own.unwrap_or(0)))
+        item_id(self.job_id(), index.saturating_add(item_index(&self.message)))
     }
 
     /// The id by which the store knows the job. The messages of an inner batch share it.
