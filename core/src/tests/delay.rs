@@ -80,7 +80,8 @@ fn a_delayed_message_is_found_in_its_topic_by_the_id_of_its_append() {
         assert_eq!(store.find_by_message_id("orders", id).unwrap().unwrap().body(), b"later");
         assert!(store.find_by_message_id("other", id).unwrap().is_none());
     }
-    store.delete_topic("orders").unwrap();
+    store.append(&Message::new("orders", b"now")).unwrap();
+    assert!(store.delete_topic("orders").unwrap());
     assert!(ids.iter().all(|id| store.find_by_message_id("orders", id).unwrap().is_none()));
 }
 
