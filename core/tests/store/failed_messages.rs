@@ -128,7 +128,7 @@ fn each_message_of_an_inner_batch_keeps_its_own_id() {
     let letters = [(); 3].map(|()| next(&undertaker));
     assert_eq!(letters.each_ref().map(Delivery::id), ids);
     assert_eq!(store.job("g", &ids[2]).unwrap().unwrap().state, JobState::Dead);
-    let result = store.result("g", &ids[2], Duration::ZERO);
+    let result = store.result("g", &ids[2], LONG);
     assert_eq!(result.unwrap_err().status(), Status::JobDead);
     assert!(store.retry_dead_letter("g", &ids[2]).unwrap());
     let again = next(&consumer);
