@@ -2,12 +2,14 @@
 
 import signal
 from collections.abc import Iterable
+from itertools import product
 from pathlib import Path
 
 import pytest
 
 from cairnlog import Filter, Message, MessageView, Store
-from conftest import LONG, OpenStore, run_program
+from conftest import LONG, SHARED, OpenStore, run_program
+from processes import Start
 
 KILLED_WRITER = """
 import cairnlog, os, sys
@@ -64,15 +66,24 @@ def test_a_look_up_by_key_has_only_the_limit_of_its_caller(store: Store) -> None
     assert texts(store.query_key("bookings", "account-7", max_messages=2)) == numbers[-2:]
 
 
-def test_a_page_has_each_message_whose_append_has_returned(store: Store) -> None:
-    for number in range(20):
+@pytest.mark.parametrize("flush_mode", ["async", "sync"])
+@pytest.mark.parametrize("role", ["exclusive", "leader", "client"])
+def test_a_page_has_or_counts_each_message_whose_append_has_returned(
+    open_store: OpenStore, start: Start, role: str, flush_mode: str
+) -> None:
+    if role == "client":
+        start().open()
+    store = open_store(**SHARED | {"shared": role != "exclusive"}, flush_mode=flush_mode)
+    for number, (dispatched, wanted) in enumerate([*product((1, 2), (1, 2, 3, 4))] * 3):
         topic = f"orders-{number}"
-        store.append(topic, "20 pears")
-        store.read(topic, 0, 0)
-        store.append(topic, "3 plums")
-        store.append(topic, "1 fig")
-        page = store.read(topic, 0, 0, max_messages=1 + number % 4)
-        assert (len(page), page.max_offset) == (min(1 + number % 4, 3), 3)
+        for count in (1, 2, 3):
+            store.append(topic, f"{count} pears")
+            if count == dispatched:
+                store.read(topic, 0, 0)
+        page = store.read(topic, 0, 0, max_messages=wanted)
+        assert (len(page), page.max_offset) == (min(wanted, 3), 3)
+    # After the end of the leader, closing would have to wait for a failover.
+    store.close()
 
 
 @pytest.mark.parametrize("_round", range(3))

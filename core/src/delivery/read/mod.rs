@@ -182,7 +182,8 @@ impl QueueBatch {
         QueueOffset::new(self.range.start)
     }
 
-    /// The queue offset after the queue's last message, at the time of the read.
+    /// The queue offset after the queue's last message, at the time of the read. Before the last
+    /// batch, it may not yet count what another process has just appended.
     #[must_use]
     pub fn max_offset(&self) -> QueueOffset {
         QueueOffset::new(self.range.end)
@@ -250,6 +251,8 @@ pub(crate) trait LeaderLog: KnownEnds {
     fn dispatched(&self) -> u64;
     /// Brings all messages into their queues. Returns false if one cannot be written there.
     fn dispatch(&self) -> bool;
+    /// Like [`LeaderLog::dispatch`], if the queues may lack a message of this process.
+    fn dispatch_own_appends(&self);
     /// Fails if the last [`LeaderLog::dispatch`] did, and the log has the message of this offset.
     fn check_goes_on(&self, topic: &str, queue_id: i32, offset: u64) -> Result<()>;
 }

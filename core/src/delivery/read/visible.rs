@@ -72,12 +72,23 @@ impl Reading {
     }
 
     /// Like [`Reading::read`], but a batch that reaches the end of its range has the last message.
+    /// The range of any other batch has all that was appended through this store.
     #[inline]
     pub(crate) fn read_page(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
+        if let Source::Follower(follower) = &self.source
+            && let Some(leader) = follower.leader()
+        {
+            leader.dispatch_own_appends();
+        }
         let dispatched = self.dispatched();
         let mut page = self.read(request)?;
-        if page.seems_last() && dispatched < self.log.published() {
-            self.complete(&mut page, request);
+        if dispatched < self.log.published() {
+            if page.seems_last() {
+                self.complete(&mut page, request);
+            }
+            if page.next_offset < signed(page.range.end) {
+                page.range.end = self.appended_end(request.topic, request.queue_id, page.range.end);
+            }
         }
         Ok(page)
     }
@@ -85,7 +96,7 @@ impl Reading {
     /// Adds the messages that were not dispatched when a page was read, as far as they fit.
     #[inline(never)]
     fn complete(&self, page: &mut QueueBatch, request: &ReadRequest<'_>) {
-        let ReadRequest { topic, queue_id, .. } = *request;
+        let topic = request.topic;
         let mut room = request.room();
         for message in &page.messages {
             room.take(message, topic);
@@ -99,7 +110,7 @@ impl Reading {
             };
             let Ok(rest) = self.read(&next) else {
                 // The page shows that more follows, and the next read reports the error.
-                page.range.end = self.appended_end(topic, queue_id, page.range.end + 1);
+                page.range.end += 1;
                 return;
             };
             page.range.end = page.range.end.max(rest.range.end);

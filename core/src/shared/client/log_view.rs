@@ -286,6 +286,13 @@ impl LeaderLog for LogView {
         !is_blocked
     }
 
+    fn dispatch_own_appends(&self) {
+        let own_end = self.appended().max(self.readable_to.load(Ordering::Relaxed));
+        if self.dispatched() < own_end && !self.is_blocked.load(Ordering::Relaxed) {
+            self.dispatch();
+        }
+    }
+
     fn check_goes_on(&self, topic: &str, queue_id: i32, offset: u64) -> Result<()> {
         if !self.is_blocked.load(Ordering::Relaxed) {
             return Ok(());
