@@ -79,7 +79,7 @@ impl RecordState {
 
     /// Whether the record waits for a time or a delay level, or has waited.
     pub(crate) fn is_delayed(&self) -> bool {
-        [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&&*self.message.topic())
+        Identity::of_delayed(&self.message.record()).is_some()
     }
 
     pub(crate) fn queue_offsets(&self) -> Range<u64> {
@@ -127,9 +127,18 @@ impl Jobs {
         id: &str,
         group: &str,
     ) -> Result<Option<RecordState>> {
+        self.states_in_group(table, id, group).map(decisive)
+    }
+
+    fn states_in_group(
+        &self,
+        table: &mut Table,
+        id: &str,
+        group: &str,
+    ) -> Result<Vec<RecordState>> {
         check_id(id)?;
-        let Some(id) = table.find_id(id)? else { return Ok(None) };
-        self.states(table, id, &[Some(group.to_owned())]).map(decisive)
+        let Some(id) = table.find_id(id)? else { return Ok(Vec::new()) };
+        self.states(table, id, &[Some(group.to_owned())])
     }
 
     /// Like [`Self::state_in_group`], for each message of an inner batch that has been split. Any
@@ -140,10 +149,8 @@ impl Jobs {
         id: &str,
         group: &str,
     ) -> Result<Vec<RecordState>> {
-        check_id(id)?;
-        let Some(id) = table.find_id(id)? else { return Ok(Vec::new()) };
         let mut items = OrderedMap::<u64, Vec<_>>::new();
-        for one in self.states(table, id, &[Some(group.to_owned())])? {
+        for one in self.states_in_group(table, id, group)? {
             items.entry(item_index(&one.message)).or_default().push(one);
         }
         Ok(items.into_values().filter_map(decisive).collect())
