@@ -55,13 +55,10 @@ fn ends_of(purge: &Revocation) -> OrderedMap<i32, u64> {
 /// Records the deletions that the log has, and `topics.json` lacks. A slave copies that file only
 /// now and then, it can be lost, and after damage an older copy of it is used.
 pub(super) fn restore_deletions(writer: &Writer, groups: &Groups) -> Result<()> {
-    let queues = writer.topics.queues();
-    let topics: OrderedSet<_> = queues.iter().map(|queue| queue.topic_name()).collect();
     let mut has_changed = false;
-    for topic in topics {
-        if let Some(purge) = writer.jobs()?.last_deletion(topic)? {
-            has_changed |= groups.topics().restore_deletion(topic, ends_of(&purge), purge.before);
-        }
+    for purge in writer.jobs()?.deletions()? {
+        let ends = ends_of(&purge);
+        has_changed |= groups.topics().restore_deletion(&purge.topic, ends, purge.before);
     }
     if has_changed { groups.topics().persist().map(drop) } else { Ok(()) }
 }

@@ -123,16 +123,14 @@ impl Jobs {
         Ok(items.extract_if(.., |_| are_revoked.next() == Some(true)).collect())
     }
 
-    /// The last purge in the log that has deleted a topic.
-    pub(crate) fn last_deletion(&self, topic: &str) -> Result<Option<Revocation>> {
+    /// The purges in the log that have deleted a topic.
+    pub(crate) fn deletions(&self) -> Result<Vec<Revocation>> {
         self.with_revocations(|table| {
-            let mut last = None;
-            let mut from = 0;
-            while let Some(purge) = table.purge_since(topic, from)? {
-                from = purge.before + 1;
-                last = if purge.deletes { Some(purge) } else { last };
+            let mut deletions = Vec::new();
+            for purge in table.live_entries(kind::PURGED, &[])? {
+                deletions.extend(table.decode_purge(purge)?.filter(|purge| purge.deletes));
             }
-            Ok(last)
+            Ok(deletions)
         })
     }
 
@@ -236,9 +234,12 @@ impl Table {
 
     /// The first purge of a topic since the log ended at a physical offset.
     pub(crate) fn purge_since(&self, topic: &str, log_end: u64) -> Result<Option<Revocation>> {
-        let Some(purge) = self.purge_after(topic, log_end.saturating_sub(1))? else {
-            return Ok(None);
-        };
+        let purge = self.purge_after(topic, log_end.saturating_sub(1))?;
+        purge.map_or(Ok(None), |purge| self.decode_purge(purge))
+    }
+
+    /// `None` if retention has removed the control record.
+    fn decode_purge(&self, purge: Entry) -> Result<Option<Revocation>> {
         Ok(self.control_record_of(purge)?.and_then(|control| Revocation::decode(&control.record())))
     }
 

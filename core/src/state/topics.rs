@@ -329,12 +329,10 @@ impl Topics {
     /// Removes the settings of a topic, and records where its queues and the log end.
     pub(crate) fn delete(&self, topic: &str, ends: OrderedMap<i32, u64>, log_end: u64) {
         self.0.change(|table| {
-            let has_queues = !ends.is_empty();
-            if has_queues {
-                Arc::make_mut(&mut table.deleted).insert(topic, ends, Some(log_end));
-            }
-            let was_broadcast = table.broadcast.remove(topic);
-            table.configs.remove(topic).is_some() || has_queues || was_broadcast
+            Arc::make_mut(&mut table.deleted).insert(topic, ends, Some(log_end));
+            table.broadcast.remove(topic);
+            table.configs.remove(topic);
+            true
         });
     }
 
@@ -351,7 +349,7 @@ impl Topics {
         log_end: u64,
     ) -> bool {
         self.0.change(|table| {
-            let is_new = !ends.is_empty() && !table.deleted.has_job(topic, log_end - 1);
+            let is_new = table.deleted.log_end_of(topic) < Some(log_end);
             if is_new {
                 Arc::make_mut(&mut table.deleted).insert(topic, ends, Some(log_end));
             }

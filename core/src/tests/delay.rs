@@ -80,9 +80,16 @@ fn a_delayed_message_is_found_in_its_topic_by_the_id_of_its_append() {
         assert_eq!(store.find_by_message_id("orders", id).unwrap().unwrap().body(), b"later");
         assert!(store.find_by_message_id("other", id).unwrap().is_none());
     }
-    store.append(&Message::new("orders", b"now")).unwrap();
     assert!(store.delete_topic("orders").unwrap());
-    assert!(ids.iter().all(|id| store.find_by_message_id("orders", id).unwrap().is_none()));
+    let assert_finds_none = |store: &crate::ReadableStore| {
+        assert!(ids.iter().all(|id| store.find_by_message_id("orders", id).unwrap().is_none()));
+    };
+    assert_finds_none(&store);
+    store.close().unwrap();
+    assert_finds_none(&crate::Store::open_reader(scene.path(), &scene.options).unwrap());
+    std::fs::remove_dir_all(scene.path().join("config")).unwrap();
+    assert_finds_none(&crate::Store::open_reader(scene.path(), &scene.options).unwrap());
+    assert_finds_none(&scene.open().unwrap());
 }
 
 /// A delayed message gives the same record as in RocketMQ. The order of the properties may differ,

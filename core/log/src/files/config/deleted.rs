@@ -92,8 +92,7 @@ impl DeletedTopics {
         let list: Value = serde_json::from_slice(control.body()).unwrap_or_default();
         let end_of =
             |queue: &Value| Some((queue[0].as_i64()?.try_into().ok()?, queue[2].as_u64()?));
-        let queues = list[4].as_array().filter(|queues| !queues.is_empty());
-        if let Some((topic, queues)) = list[0].as_str().zip(queues) {
+        if let Some((topic, queues)) = list[0].as_str().zip(list[4].as_array()) {
             self.insert(topic, queues.iter().filter_map(end_of).collect(), list[1].as_u64());
         }
     }
