@@ -77,12 +77,40 @@ def test_a_page_has_or_counts_each_message_whose_append_has_returned(
     for number, (dispatched, wanted) in enumerate([*product((1, 2), (1, 2, 3, 4))] * 3):
         topic = f"orders-{number}"
         for count in (1, 2, 3):
-            store.append(topic, f"{count} pears")
+            if number < 8:
+                store.append(topic, f"{count} pears")
+            else:
+                store.append_many([Message(topic, b"1 fig")])
             if count == dispatched:
                 store.read(topic, 0, 0)
         page = store.read(topic, 0, 0, max_messages=wanted)
         assert (len(page), page.max_offset) == (min(wanted, 3), 3)
+    store.delete_topic(topic)
+    for end in range(4, 20):
+        store.append(topic, "1 fig")
+        assert store.read(topic, 0, 0).max_offset == end
     # After the end of the leader, closing would have to wait for a failover.
+    store.close()
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+def test_a_client_reads_all_messages_beside_a_stopped_leader(
+    open_store: OpenStore, start: Start, is_own: bool
+) -> None:
+    leader = start().open()
+    store = open_store(**SHARED)
+    for number in range(3):
+        topic = f"orders-{number}"
+        store.append(topic, "20 pears")
+        store.read(topic, 0, 0)
+        if is_own:
+            store.append(topic, "3 plums")
+        else:
+            leader.ask(f"store.append({topic!r}, '3 plums').queue_offset")
+        leader.stop()
+        assert texts(store.read(topic, 0, 0)) == ["20 pears", "3 plums"]
+        assert store.queue_range(topic, 0).next == 2
+        leader.resume()
     store.close()
 
 

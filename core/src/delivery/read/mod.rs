@@ -253,6 +253,8 @@ pub(crate) trait LeaderLog: KnownEnds {
     fn dispatch(&self) -> bool;
     /// Like [`LeaderLog::dispatch`], if the queues may lack a message of this process.
     fn dispatch_own_appends(&self);
+    /// Whether the last [`LeaderLog::dispatch`] got no answer.
+    fn is_stalled(&self) -> bool;
     /// Fails if the last [`LeaderLog::dispatch`] did, and the log has the message of this offset.
     fn check_goes_on(&self, topic: &str, queue_id: i32, offset: u64) -> Result<()>;
 }

@@ -111,10 +111,12 @@ impl Part {
 
 impl Reading {
     /// `None` unless this is a reader that must look for messages in the log. The process of a
-    /// shared store asks its leader to dispatch them.
+    /// shared store asks its leader to dispatch them, unless that one is stalled.
     pub(super) fn dispatched_to(&self) -> Result<Option<DispatchedTo<'_>>> {
         let Source::Follower(follower) = &self.source else { return Ok(None) };
-        if follower.has_leader() || follower.accepts_lost_queues.load(Ordering::Relaxed) {
+        let relies_on_leader =
+            follower.has_leader() && !follower.leader().is_some_and(|leader| leader.is_stalled());
+        if relies_on_leader || follower.accepts_lost_queues.load(Ordering::Relaxed) {
             return Ok(None);
         }
         let offset = follower.dispatched_offset()?;

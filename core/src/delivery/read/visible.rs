@@ -53,6 +53,7 @@ impl Reading {
         let ReadRequest { topic, queue_id, .. } = *request;
         let start = self.end_of_deleted(topic, queue_id);
         if start > 0 && request.offset < signed(start) {
+            self.refresh();
             let range = self.range(topic, queue_id)?.unwrap_or(start..start);
             let next_offset = signed(range.start);
             return Ok(QueueBatch::new(
@@ -62,8 +63,16 @@ impl Reading {
                 range,
             ));
         }
-        let dispatched = self.dispatched_to()?;
+        let mut dispatched = self.dispatched_to()?;
         let mut batch = self.read_files(request)?;
+        // Only this read may have found the leader stalled.
+        if batch.is_at_end()
+            && dispatched.is_none()
+            && let Some(now) = self.dispatched_to()?
+        {
+            dispatched = Some(now);
+            batch = self.read_dispatched(request)?;
+        }
         if let Some(dispatched) = dispatched.filter(|_| batch.is_at_end()) {
             batch = dispatched.read(request, batch)?;
         }

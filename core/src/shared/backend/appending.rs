@@ -278,6 +278,7 @@ impl Shared {
             // The end in the leader's answer can be from before it has committed these records.
             if let (Some(last), Ok(())) = (last, &stored) {
                 self.view.advance_to_record(last.physical_offset);
+                self.view.remember_own(last);
             }
             return (Pending::done(), stored);
         }

@@ -40,10 +40,14 @@ pub(crate) struct LogView {
     dispatched: AtomicU64,
     /// Whether the dispatcher was blocked when it was last asked to dispatch.
     is_blocked: AtomicBool,
+    /// Whether the leader did not answer then.
+    is_stalled: AtomicBool,
     /// The log extends at least to this physical offset, which can be inside a record.
     readable_to: AtomicU64,
     /// The end of the last append of this process that returned without its sync.
     appended: AtomicU64,
+    /// The end of the last append of this process, with or without a sync.
+    own_end: AtomicU64,
     /// The last append that this process has sent, until it is known to be durable.
     unsynced: Mutex<Option<AppendResult>>,
     pub(crate) tail_syncs: TailSyncs,
@@ -59,8 +63,10 @@ impl LogView {
             durable: AtomicU64::default(),
             dispatched: AtomicU64::default(),
             is_blocked: AtomicBool::default(),
+            is_stalled: AtomicBool::default(),
             readable_to: AtomicU64::default(),
             appended: AtomicU64::default(),
+            own_end: AtomicU64::default(),
             unsynced: Mutex::default(),
             tail_syncs: TailSyncs::new(Weak::<Self>::clone(own)),
         });
@@ -90,8 +96,14 @@ impl LogView {
         positions
     }
 
-    /// Call this for an append whose sync this process has not seen.
+    /// Call this for an append of this process.
+    pub(crate) fn remember_own(&self, last: AppendResult) {
+        self.own_end.fetch_max(last.end_offset().get(), Ordering::Relaxed);
+    }
+
+    /// Like [`Self::remember_own`], for an append whose sync this process has not seen.
     pub(crate) fn remember_unsynced(&self, last: AppendResult) {
+        self.remember_own(last);
         let mut unsynced = self.unsynced.lock();
         if unsynced.is_none_or(|known| known.physical_offset < last.physical_offset) {
             *unsynced = Some(last);
@@ -275,9 +287,10 @@ impl LeaderLog for LogView {
         }
     }
 
-    /// Beside a stalled leader, reads continue with what is in the queues.
+    /// Does not wait for a stalled leader.
     fn dispatch(&self) -> bool {
         let asked = self.election.ask_within(Limit::now()).dispatch(self.appended());
+        self.is_stalled.store(asked.is_err(), Ordering::Relaxed);
         let is_blocked = asked.is_ok_and(|(positions, is_blocked)| {
             self.advance(positions);
             is_blocked
@@ -287,10 +300,14 @@ impl LeaderLog for LogView {
     }
 
     fn dispatch_own_appends(&self) {
-        let own_end = self.appended().max(self.readable_to.load(Ordering::Relaxed));
+        let own_end = self.own_end.load(Ordering::Relaxed);
         if self.dispatched() < own_end && !self.is_blocked.load(Ordering::Relaxed) {
             self.dispatch();
         }
+    }
+
+    fn is_stalled(&self) -> bool {
+        self.is_stalled.load(Ordering::Relaxed)
     }
 
     fn check_goes_on(&self, topic: &str, queue_id: i32, offset: u64) -> Result<()> {
