@@ -237,6 +237,7 @@ impl Content for TopicConfigTable {
 
 file_functions!(Topics);
 
+#[doc(hidden)]
 impl Deletions for Topics {
     fn now(&self) -> Arc<DeletedTopics> {
         self.0.read(|table| Arc::clone(&table.deleted))

@@ -33,7 +33,7 @@ const MAX_NAME_BYTES: usize = 127;
 pub(crate) const CATCH_UP_OR_DELETE: &str =
     "let the follower commit, or delete its name with `cairnlog followers --delete`";
 
-/// A name of a scan, from [`ReadableLog::followers`](crate::ReadableLog::followers).
+/// A name of a scan, as `followers` lists it.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct FollowerInfo {
