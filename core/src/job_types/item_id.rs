@@ -14,6 +14,11 @@ pub(crate) fn item_index(message: &MessageView) -> u64 {
     message.property(PROPERTY_ITEM).and_then(|index| index.parse().ok()).unwrap_or(0)
 }
 
+/// Whether this is the copy of one message of an inner batch.
+pub(crate) fn is_item(message: &MessageView) -> bool {
+    message.property(PROPERTY_ITEM).is_some()
+}
+
 /// The id of a job's message with an index. The first message has the id of the job.
 pub(crate) fn item_id(job: String, index: u64) -> String {
     if index == 0 { job } else { format!("{job}-{index}") }

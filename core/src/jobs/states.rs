@@ -156,20 +156,6 @@ impl Jobs {
         Ok(items.into_values().filter_map(decisive).collect())
     }
 
-    /// The state of an inner batch that has been split, if a message of it is unfinished or dead.
-    pub(crate) fn state_of_open_batch(
-        &self,
-        table: &mut Table,
-        id: &str,
-        group: &str,
-    ) -> Result<Option<RecordState>> {
-        if table.records_with(id)?.iter().all(|record| item_index(record) == 0) {
-            return Ok(None);
-        }
-        let found = self.state_in_group(table, id, group)?;
-        Ok(found.filter(|one| one.is_unfinished() || one.state == JobState::Dead))
-    }
-
     /// The states of the records of a job in all groups of its topic.
     pub(crate) fn states_in_topic(
         &self,

@@ -16,6 +16,7 @@ in_each_role!(
     an_inner_batch_comes_back_message_by_message,
     each_message_of_an_inner_batch_keeps_its_own_id,
     a_split_batch_runs_now_and_has_a_result_only_as_a_whole,
+    a_split_batch_fails_if_one_of_its_messages_is_ended,
     a_forwarded_retry_names_the_topic_to_which_it_was_forwarded,
     a_message_at_the_limits_can_fail,
     a_copy_has_the_error_of_the_last_try_only,
@@ -139,17 +140,31 @@ fn each_message_of_an_inner_batch_keeps_its_own_id() {
     assert_eq!(next(&join(&store, "h", "other", 0)).id(), id);
 }
 
+fn a_split_batch_fails_if_one_of_its_messages_is_ended() {
+    type End = fn(&Store, &Delivery, &str) -> bool;
+    let cancel: End = |store, job, id| {
+        job.retry_after(Duration::from_hours(1)).unwrap() && store.cancel_job(id).unwrap()
+    };
+    let delete: End =
+        |store, job, id| job.give_up().unwrap() && store.delete_dead_letter("g", id).unwrap();
+    for (end, status) in [(cancel, Status::JobCancelled), (delete, Status::JobDead)] {
+        for ended in 0..3 {
+            let directory = tempfile::tempdir().unwrap();
+            let store = open(directory.path());
+            let (id, consumer, jobs) = split_batch(&store);
+            assert!(jobs.iter().all(|job| job.message().property("CAIRN_ITEM").is_some()));
+            assert!(jobs[(ended + 1) % 3].acknowledge_with_result(b"done").unwrap());
+            assert!(consumer.acknowledge(&jobs[(ended + 2) % 3]));
+            assert!(end(&store, &jobs[ended], &id));
+            assert_eq!(store.result("g", &id, LONG).unwrap_err().status(), status);
+        }
+    }
+}
+
 fn a_split_batch_runs_now_and_has_a_result_only_as_a_whole() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
-    let items = cairnlog::encode_batch(&[Message::new("t", b"x"); 3]).unwrap();
-    let batch = EncodedBatch { shared: Message::new("t", b""), items: &items };
-    let id = store.append_inner_batch(&batch).unwrap().offset_message_id();
-    let consumer = join(&store, "g", "t", 2);
-    assert!(next(&consumer).retry_after(Duration::from_hours(1)).unwrap());
-    assert!(store.run_now("g", &format!("{id}-1")).unwrap());
-    let [first, second, third] = [(); 3].map(|()| next(&consumer));
-
+    let (id, consumer, [first, second, third]) = split_batch(&store);
     assert!(first.acknowledge_with_result(b"done").unwrap());
     assert!(matches!(store.poll_result("g", &id), Ok(PolledResult::Unfinished(_))));
     assert!(second.give_up().unwrap() && third.acknowledge_with_result(b"later").unwrap());
@@ -233,4 +248,16 @@ fn an_error_takes_no_room_from_the_properties_of_a_message() {
     let retry = next(&consumer);
     assert_eq!((retry.id(), retry.message().property("own").unwrap()), (first.id(), value.into()));
     assert_eq!(retry.message().property(PROPERTY_ERROR), None);
+}
+
+/// Lets an inner batch of three messages fail. Returns its id, and the deliveries of its retries.
+fn split_batch(store: &Store) -> (String, Consumer, [Delivery; 3]) {
+    let items = cairnlog::encode_batch(&[Message::new("t", b"x"); 3]).unwrap();
+    let batch = EncodedBatch { shared: Message::new("t", b""), items: &items };
+    let id = store.append_inner_batch(&batch).unwrap().offset_message_id();
+    let consumer = join(store, "g", "t", 2);
+    assert!(next(&consumer).retry_after(Duration::from_hours(1)).unwrap());
+    assert!(store.run_now("g", &format!("{id}-1")).unwrap());
+    let retries = [(); 3].map(|()| next(&consumer));
+    (id, consumer, retries)
 }

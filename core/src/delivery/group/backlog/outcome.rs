@@ -13,6 +13,7 @@ use crate::delivery::group::rules::position::{Position, Skipped};
 use crate::delivery::group::rules::record::{came_at, first_id, is_retry, time_to_live};
 use crate::files::clock::Clock;
 use crate::filter::Filter;
+use crate::job_types::item_id::is_item;
 use crate::job_types::jobs::{JobOutcome, JobState};
 use crate::jobs::{GroupStates, Identity, Jobs, RecordState, Table, result_key};
 use crate::runtime::error::Result;
@@ -66,13 +67,35 @@ pub(crate) struct Outcomes<'a> {
 impl Outcomes<'_> {
     pub(crate) fn evidence(&self, table: &mut Table, group: &str, id: &str) -> Result<Evidence> {
         let evidence = self.first_evidence(table, group, id)?;
-        // One message of an inner batch can have stored a result before the others have ended.
-        if matches!(evidence, Evidence::Result(_))
-            && let Some(open) = self.jobs.state_of_open_batch(table, id, group)?
+        if matches!(evidence, Evidence::Result(_) | Evidence::FormerResult | Evidence::Done(..))
+            && let Some(item) = table.records_with(id)?.into_iter().find(is_item)
         {
-            return Ok(self.without_result(group, open));
+            let topic = Identity::of(&item.record()).topic;
+            let present = self.groups.consumer_offsets().present_name(group, topic);
+            let group = present.as_deref().unwrap_or(group);
+            return Ok(self.evidence_against_batch(table, group, id)?.unwrap_or(evidence));
         }
         Ok(evidence)
+    }
+
+    /// The evidence that a message of a split inner batch is unfinished, or else that one has
+    /// failed. The batch succeeds only with all of them.
+    fn evidence_against_batch(
+        &self,
+        table: &mut Table,
+        group: &str,
+        id: &str,
+    ) -> Result<Option<Evidence>> {
+        let mut failure = None;
+        for item in self.jobs.states_of_items(table, id, group)? {
+            match self.without_result(group, item) {
+                unfinished @ Evidence::Unfinished(..) => return Ok(Some(unfinished)),
+                Evidence::Ended(JobOutcome::MaybeSkipped, _) => {}
+                ended @ Evidence::Ended(..) => failure = failure.or(Some(ended)),
+                _ => {}
+            }
+        }
+        Ok(failure)
     }
 
     fn first_evidence(&self, table: &mut Table, group: &str, id: &str) -> Result<Evidence> {

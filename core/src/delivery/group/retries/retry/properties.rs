@@ -73,7 +73,7 @@ impl<'m> CopyProperties<'m> {
             None => {}
         }
         copy.set_if_missing(PROPERTY_ORIGIN_MESSAGE_ID, message.offset_message_id());
-        if index > 0 {
+        if message.record().message_count() > 1 {
             copy.set(PROPERTY_ITEM, index.to_string());
         }
         let has = |name| message.property(name).is_some();
