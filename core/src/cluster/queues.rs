@@ -597,9 +597,7 @@ impl RemoteQueues for Queues {
     fn find_by_message_id(&self, topic: &str, id: &str) -> Result<Option<MessageView>> {
         match self.with_offset_id(topic, id)? {
             Some((_, message)) => {
-                let waits =
-                    Identity::of_delayed(&message.record()).is_some_and(|it| it.topic == topic);
-                Ok((message.topic() == topic || waits).then_some(message))
+                Ok(Identity::is_for_topic(&message.record(), topic).then_some(message))
             }
             None => Ok(self.query_key(topic, id, (0, i64::MAX), 1)?.pop()),
         }

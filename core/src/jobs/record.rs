@@ -94,6 +94,11 @@ impl<'a> Identity<'a> {
         [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&&*record.topic()).then(|| Self::of(record))
     }
 
+    /// Whether a record is a message of a topic, or waits or has waited to become one.
+    pub(crate) fn is_for_topic(record: &RecordView<'a>, topic: &str) -> bool {
+        record.topic() == topic || Self::of_delayed(record).is_some_and(|job| job.topic == topic)
+    }
+
     /// The store host that an id with this physical offset must have to name `record`, which is at
     /// this offset, or a later record of the job there. With another host, it names a lost record.
     pub(crate) fn host_at(record: &RecordView<'a>, offset: PhysicalOffset) -> SocketAddr {

@@ -63,6 +63,7 @@ impl ReadableStore {
         let Some((offset, number)) = found else { return Ok(None) };
         // This checks the CRC.
         let record = self.reading_now()?.message_at(offset)?;
+        let record = record.filter(|later| !self.is_deleted(&Identity::of(&later.record())));
         record.map_or(Ok(None), |record| record.message_number(number))
     }
 
@@ -128,7 +129,7 @@ impl ReadableStore {
     }
 
     /// Whether the topic of a job was deleted after its append.
-    pub(super) fn is_deleted(&self, job: &Identity<'_>) -> bool {
+    fn is_deleted(&self, job: &Identity<'_>) -> bool {
         self.local.as_ref().is_some_and(|log| log.deletions.now().has_job(job.topic, job.id))
     }
 

@@ -597,16 +597,10 @@ impl ReadableStore {
             return queues.find_by_message_id(topic, id);
         }
         if let Some(message) = self.reading_now()?.find_by_offset_id(id)? {
-            let waits = || {
-                Identity::of_delayed(&message.record())
-                    .is_some_and(|job| job.topic == topic && !self.is_deleted(&job))
-            };
-            return Ok((message.topic() == topic || waits()).then_some(message));
+            return Ok(Identity::is_for_topic(&message.record(), topic).then_some(message));
         }
         if let Some(later) = self.later_record(id)? {
-            let job = Identity::of(&later.record());
-            let is_of_topic = job.topic == topic && !self.is_deleted(&job);
-            return Ok(is_of_topic.then_some(later));
+            return Ok((Identity::of(&later.record()).topic == topic).then_some(later));
         }
         KeyKind::find_id(id, |kind| self.search_jobs(topic, id, kind, 0, i64::MAX, 1))
     }

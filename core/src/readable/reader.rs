@@ -168,13 +168,15 @@ impl StoreReader {
     /// Those of [`ReadableStore::query_key`].
     pub fn find_message(&self, id: &str) -> Result<Option<MessageView>> {
         let id = &*message_id_of(id);
-        if let Some(message) = self.reading_now()?.find_by_offset_id(id)? {
+        let reading = self.reading_now()?;
+        if let Some(message) = reading.find_by_offset_id(id)? {
             return Ok(Some(message));
         }
         if let Some(later) = self.later_record(id)? {
             return Ok(Some(later));
         }
-        KeyKind::find_id(id, |kind| self.search(None, id, kind, 0, i64::MAX, 1))
+        let found = KeyKind::find_id(id, |kind| self.search(None, id, kind, 0, i64::MAX, 1))?;
+        Ok(found.filter(|message| !reading.is_deleted(&message.record())))
     }
 
     /// The metrics of the process that has the store open; see [`Store::metrics`]. `None` if there

@@ -86,7 +86,9 @@ fn a_delayed_message_is_found_in_its_topic_by_the_id_of_its_append() {
     };
     assert_finds_none(&store);
     store.close().unwrap();
-    assert_finds_none(&crate::Store::open_reader(scene.path(), &scene.options).unwrap());
+    let reader = crate::Store::open_reader(scene.path(), &scene.options).unwrap();
+    assert_finds_none(&reader);
+    assert!(ids.iter().all(|id| reader.find_message(id).unwrap().is_none()));
     std::fs::remove_dir_all(scene.path().join("config")).unwrap();
     assert_finds_none(&crate::Store::open_reader(scene.path(), &scene.options).unwrap());
     assert_finds_none(&scene.open().unwrap());

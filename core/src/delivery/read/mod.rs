@@ -58,6 +58,7 @@ use crate::indexes::consume_queue::{
     ConsumeQueue, ConsumeQueues, DecodedUnit, FollowedLog, Unit, Units, partition_point,
 };
 use crate::indexes::index::Index;
+use crate::jobs::Identity;
 use crate::runtime::error::{Error, Result};
 use crate::sys::sync::Mutex;
 use crate::types::offset::{QueueOffset, decode_offset_message_id};
@@ -759,8 +760,15 @@ impl Reading {
         Ok(message.filter(|message| {
             message.offset_message_id().eq_ignore_ascii_case(id)
                 && message.record().is_queued()
-                && !self.deletions.now().has_record(&message.record())
+                && !self.is_deleted(&message.record())
         }))
+    }
+
+    /// Whether a record is a message of a deleted topic, or has waited to become one.
+    pub(crate) fn is_deleted(&self, record: &RecordView<'_>) -> bool {
+        let deleted = self.deletions.now();
+        deleted.has_record(record)
+            || Identity::of_delayed(record).is_some_and(|job| deleted.has_job(job.topic, job.id))
     }
 
     /// The message whose record begins at this physical offset. `None` if no record does.
