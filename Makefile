@@ -352,8 +352,9 @@ model: chosen_tests = --test model
 damage: settings = CAIRNLOG_DAMAGE_SEEDS=$(or $(SEEDS),2000)
 damage: chosen_tests = --test store damage::
 
-# Fills a small disk with SEEDS=1000 random loads, under each rule of retention.
-space: settings = CAIRNLOG_SPACE_SEEDS=$(or $(SEEDS),1000)
+# Fills a small disk with SEEDS=180 random loads, under each rule of retention. So many have each
+# kind of backlog once.
+space: settings = CAIRNLOG_SPACE_SEEDS=$(or $(SEEDS),180)
 space: chosen_tests = --lib tests::space::
 
 # Compares jobs with a model in SEEDS=2000 random plans, in virtual time. FIRST=... is the first
