@@ -98,7 +98,7 @@ master = Store.open(
 end = master.append("orders", "20 pears").end_offset
 {opening}
 with master, store:
-    while store.max_offset < end:
+    while store.positions().durable_offset < end:
         time.sleep(0.02)
     print(*(message.text() for message in store.scan()))
 """
