@@ -16,6 +16,8 @@ def documented(header: Path) -> str:
     text = re.sub(r"^( *)//(?!/)", r"\1///", text, flags=re.MULTILINE)
     top, guard, rest = text.partition("#ifndef")
     if header.suffix != ".h":
+        # For a private class, Doxygen links to a list that it does not write.
+        rest = re.sub(r"(?ms)^private:\n.*?^(?=};|public:|protected:)", "", rest)
         return f"/// @file\n{top}\n{guard}{rest}"
     # The first comment has the rules for all functions, below headings without a mark.
     top = re.sub(r"^/// ([A-Z][a-z ]+)\n(?=///\n)", r"/// ## \1\n", top, flags=re.MULTILINE)
