@@ -93,6 +93,24 @@ def test_a_page_has_or_counts_each_message_whose_append_has_returned(
     store.close()
 
 
+def test_a_short_page_counts_the_appends_of_a_client_beside_a_stopped_leader(
+    open_store: OpenStore, start: Start
+) -> None:
+    leader = start().open()
+    store = open_store(**SHARED)
+    for number in range(5):
+        topic = f"orders-{number}"
+        store.append(topic, "20 pears")
+        store.append(topic, "3 plums")
+        store.read(topic, 0, 0)
+        store.append(topic, "1 fig")
+        leader.stop()
+        page = store.read(topic, 0, 0, max_messages=1)
+        assert (texts(page), page.max_offset) == (["20 pears"], 3)
+        leader.resume()
+    store.close()
+
+
 @pytest.mark.parametrize("is_own", [True, False])
 def test_a_client_reads_all_messages_beside_a_stopped_leader(
     open_store: OpenStore, start: Start, is_own: bool

@@ -89,9 +89,14 @@ impl<'a> Identity<'a> {
         JobProperties::of(record).identity(record)
     }
 
-    /// `None` unless the record waits for a time or a delay level, or has waited.
+    /// Whether a record waits for a time or a delay level, or has waited.
+    pub(crate) fn is_delayed(record: &RecordView<'_>) -> bool {
+        [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&&*record.topic())
+    }
+
+    /// `None` unless the record [is delayed](Self::is_delayed).
     pub(crate) fn of_delayed(record: &RecordView<'a>) -> Option<Self> {
-        [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&&*record.topic()).then(|| Self::of(record))
+        Self::is_delayed(record).then(|| Self::of(record))
     }
 
     /// Whether a record is a message of a topic, or waits or has waited to become one.

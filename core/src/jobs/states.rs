@@ -77,9 +77,8 @@ impl RecordState {
         UNFINISHED.contains(&self.state)
     }
 
-    /// Whether the record waits for a time or a delay level, or has waited.
     pub(crate) fn is_delayed(&self) -> bool {
-        Identity::of_delayed(&self.message.record()).is_some()
+        Identity::is_delayed(&self.message.record())
     }
 
     pub(crate) fn queue_offsets(&self) -> Range<u64> {

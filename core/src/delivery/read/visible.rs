@@ -84,10 +84,12 @@ impl Reading {
     /// The range of any other batch has all that was appended through this store.
     #[inline]
     pub(crate) fn read_page(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
+        let mut is_stalled = false;
         if let Source::Follower(follower) = &self.source
             && let Some(leader) = follower.leader()
         {
             leader.dispatch_own_appends();
+            is_stalled = leader.is_stalled();
         }
         let dispatched = self.dispatched();
         let mut page = self.read(request)?;
@@ -96,7 +98,12 @@ impl Reading {
                 self.complete(&mut page, request);
             }
             if page.next_offset < signed(page.range.end) {
-                page.range.end = self.appended_end(request.topic, request.queue_id, page.range.end);
+                let ReadRequest { topic, queue_id, .. } = *request;
+                page.range.end = if is_stalled {
+                    page.range.end.max(self.end(topic, queue_id)?)
+                } else {
+                    self.appended_end(topic, queue_id, page.range.end)
+                };
             }
         }
         Ok(page)
