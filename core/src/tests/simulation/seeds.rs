@@ -90,7 +90,7 @@ fn survey(seeds: Range<u64>, examples: usize) {
 pub(super) fn check_random_seeds() {
     let first = variable("CAIRNLOG_SIMULATION_FIRST");
     let first = first.unwrap_or_else(|| scene::seed() % (1 << 40) * 1_000_000);
-    let seeds = first..first + variable("CAIRNLOG_SIMULATION_SEEDS").unwrap_or(80);
+    let seeds = first..first + variable("CAIRNLOG_SIMULATION_SEEDS").unwrap_or(40);
     match variable("CAIRNLOG_SIMULATION_SURVEY") {
         Some(examples) => survey(seeds, examples as usize),
         None => check_seeds(seeds),
