@@ -111,8 +111,9 @@ def make_cases(
         release: Release = "498" if other and "498" in base.releases else "533"
         ours = work / "ours" / str(number)
         shutil.copytree(base.root, ours)
-        _pass_for_original(ours)
         told = damage(rng, ours, base)
+        # The damage can bring the checkpoint of another store.
+        _pass_for_original(ours)
         shutil.copytree(ours, work / "stock" / str(number))
         yield Case(number, base, release, told)
 
