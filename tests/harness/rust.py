@@ -33,8 +33,8 @@ from harness.scratch import scratch
 ROOT = Path(__file__).resolve().parents[2]
 # Many tests wait for other threads or processes.
 TESTS_PER_CORE = 3
-# A sanitizer slows the test of the model down, and that test has a long run of its own.
-SMALL_AMOUNTS = {"CAIRNLOG_MODEL_CASES": "2"}
+# A sanitizer slows these random tests down, and each has a long run of its own.
+SMALL_AMOUNTS = {"CAIRNLOG_MODEL_CASES": "2", "CAIRNLOG_SPACE_SEEDS": "1"}
 ALL_TESTS = ("all-tests",)
 PARTS = ("quick", "rust", "rust.product", "rust.internals")
 # `make test` runs these programs. They use the engine as it is built for the demo.
