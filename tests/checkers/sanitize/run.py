@@ -96,6 +96,14 @@ class Tools:
         """Finds names for addresses. Suppressions need the names."""
         return output_of([self.clang, "-print-prog-name=llvm-symbolizer"])
 
+    def initializer(self) -> Path:
+        """Builds an empty instrumented library, which initializes a preloaded runtime. Otherwise
+        ThreadSanitizer crashes in a shell, which calls `setjmp` before anything else."""
+        library = self.directory / "libinitializer.so"
+        flags = [f"-fsanitize={self.sanitizer}", "-shared", "-fPIC", "-xc"]
+        subprocess.run([self.clang, *flags, os.devnull, "-o", library], check=True)
+        return library
+
     def build_all(self) -> list[Test]:
         """Builds the instrumented libraries, programs and tests. Returns the tests in Rust."""
         arguments = ["build", "--locked", "--target", TRIPLE]
@@ -238,7 +246,7 @@ def part_environment(tools: Tools, part: str, reports: Path) -> dict[str, str]:
         # Some programs limit their memory, and expect the error OUT_OF_MEMORY.
         for options in ("ASAN_OPTIONS", "TSAN_OPTIONS"):
             environment[options] += ":allocator_may_return_null=1"
-        environment["LD_PRELOAD"] = tools.runtime
+        environment["LD_PRELOAD"] = f"{tools.runtime}:{tools.initializer()}"
         environment["PYTHONMALLOC"] = "malloc"
     return environment
 
