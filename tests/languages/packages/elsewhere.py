@@ -117,7 +117,9 @@ def trials(system: System) -> Iterator[tuple[str, str]]:
     machine = system.machine
     if list(DIST.glob(f"*manylinux*_{machine}.whl")):
         options = ("--no-index", "--find-links", ".", "--target", "site", "--no-cache-dir")
-        system.run(PYTHON, "-m", "pip", "install", "-q", *options, "cairnlog")
+        # Otherwise pip loads the system's certificates, which only the second stage would make.
+        certificates = "--use-deprecated=legacy-certs"
+        system.run(PYTHON, "-m", "pip", "install", "-q", certificates, *options, "cairnlog")
         (system.trial / "main.py").write_text(first_block("README.md", "python"))
         yield "wheel", system.run(PYTHON, "main.py", PYTHONPATH="site")
     for tool in DIST.glob(f"cairnlog-[0-9]*-linux-{machine}.tar.gz"):
