@@ -66,7 +66,7 @@ def text(name: str, value: float) -> str:
     if name == "memory":
         return f"{value / 1e6:.1f} MB"
     if name in ("open", "close", "key query"):
-        return f"{value * 1000:.3g} ms"
+        return f"{value * 1000:.3g} ms" if round(value, 3) < 1 else f"{value:.3g} s"
     return f"{value:,.0f} a second"
 
 
