@@ -312,7 +312,8 @@ pub(crate) struct Cat {
     ///
     /// A new name begins with the oldest message, and --from-offset sets its position. Only durable
     /// messages are printed, also with --json. A pipe gets each when its reader has read the one
-    /// before. After a kill, the messages of the last 200 ms can be printed again.
+    /// before. After a kill, the messages of the last 200 ms can be printed again. On macOS, pipes
+    /// have the same limits as for consume.
     #[arg(long, conflicts_with_all = ["reverse", "last", "after_offset", "from_queue_offset"])]
     pub(crate) name: Option<String>,
     /// With --json, also print the messages of a pack or an inner batch one by one, and none

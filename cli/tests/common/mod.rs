@@ -142,6 +142,15 @@ pub(crate) fn assert_fails(output: &Output, status: i32, parts: &[&str]) {
     }
 }
 
+/// Checks that the next run has printed all but the lines that were read. macOS does not tell that
+/// the last of them was read.
+#[track_caller]
+pub(crate) fn assert_rest(printed: &str, lines: &[String], read: usize) {
+    let may_repeat = cfg!(any(target_os = "macos", cairnlog_portable));
+    let has_repeated = may_repeat && printed == lines[read - 1..].concat();
+    assert!(printed == lines[read..].concat() || has_repeated, "{printed}");
+}
+
 /// One JSON value per line.
 pub(crate) fn json_lines(text: &[u8]) -> Vec<Value> {
     std::str::from_utf8(text)

@@ -185,15 +185,6 @@ fn what_nobody_read_is_not_consumed() {
     assert_rest(&stdout_of(&run(&arguments)), &lines, 1);
 }
 
-/// Checks that the next run has printed all but the lines that were read. macOS does not tell that
-/// the last of them was read.
-#[track_caller]
-fn assert_rest(printed: &str, lines: &[String], read: usize) {
-    let may_repeat = cfg!(any(target_os = "macos", cairnlog_portable));
-    let has_repeated = may_repeat && printed == lines[read - 1..].concat();
-    assert!(printed == lines[read..].concat() || has_repeated, "{printed}");
-}
-
 /// Starts `consume` with its output in a pipe.
 fn piped(arguments: &[&str]) -> (std::process::Child, BufReader<ChildStdout>) {
     let mut child = spawn_piped(arguments);

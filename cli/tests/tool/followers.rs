@@ -32,11 +32,12 @@ fn a_name_continues_is_listed_and_can_be_deleted() {
 #[test]
 fn only_what_the_reader_of_a_pipe_has_taken_is_committed() {
     let (_directory, store) = new_store();
-    append_lines(&store, "T", "a\nb\nc\n");
+    let lines = ["a\n", "b\n", "c\n"].map(String::from);
+    append_lines(&store, "T", &lines.concat());
     let mut command = spawn_piped(&["cat", &store, "--name", "uplink"]);
     assert_eq!(command.stdout.take().unwrap().read(&mut [0; 100]).unwrap(), 2);
     command.wait().unwrap();
-    assert_eq!(named(&store, &[]), "b\nc\n");
+    assert_rest(&named(&store, &[]), &lines, 1);
 }
 
 #[test]
