@@ -8,6 +8,7 @@ import multiprocessing
 import os
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import time
@@ -110,6 +111,25 @@ except cairnlog.Error:
 print("closed")
 """
     assert program(path, code).stdout == "closed\n"
+
+
+def test_clients_that_have_left_a_stopped_leader_are_no_error(path, monkeypatch):
+    code = f"import cairnlog\nwith cairnlog.Store.open({str(path)!r}, shared=True): input('open')"
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    with subprocess.Popen([sys.executable, "-c", code], text=True, **pipes) as leader:
+        assert leader.stdout.read(4) == "open"
+        monkeypatch.chdir(path)
+        leader.send_signal(signal.SIGSTOP)
+        try:
+            os.waitpid(leader.pid, os.WUNTRACED)
+            for _ in range(20):
+                with socket.socket(socket.AF_UNIX) as client:
+                    client.connect("socket")
+        finally:
+            leader.send_signal(signal.SIGCONT)
+        with cairnlog.Store.open(path, shared=True) as store:
+            store.append("t", "after them")
+        assert leader.communicate("\n", PATIENCE) == ("", "")
 
 
 def append_from(path, number, opened, leader_closed):

@@ -178,8 +178,8 @@ mod tests {
 
     fn join(gatherer: &Gatherer) -> Connection {
         let (own, other) = socket_pair().unwrap();
-        let mut connection = Connection::new(Link::to_client(own).unwrap());
-        let other = Link::to_client(other).unwrap();
+        let mut connection = Connection::new(Link::to_client(own));
+        let other = Link::to_client(other);
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 let mut inbox = Inbox::default();

@@ -39,10 +39,8 @@ impl Link {
     }
 
     /// The leader's end of a connection.
-    pub(super) fn to_client(socket: Own<Connection>) -> io::Result<Self> {
-        // A client that does not read its answers must not keep the store from closing.
-        socket.get()?.set_write_timeout(Some(CHECK_EVERY))?;
-        Ok(Self { socket, process: None })
+    pub(super) fn to_client(socket: Own<Connection>) -> Self {
+        Self { socket, process: None }
     }
 
     /// From now on, calls on this end do not wait.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::connection::{GATHER, Line, MAILBOX};
 use super::gather::{Gather, Gatherer, GathererWaker, panicked};
 use super::greeting::Greeting;
-use super::link::{Inbox, Link};
+use super::link::{CHECK_EVERY, Inbox, Link};
 use super::mailbox::{Mailbox, Side};
 use super::wire::{Fields, Frame};
 use crate::runtime::error::{Error, Result};
@@ -86,7 +86,8 @@ impl Server {
         let shared = Arc::clone(&self.shared);
         let accept = move |signal: &Signal| {
             while !signal.is_stopped() {
-                let link = listening.accept().and_then(Link::to_client);
+                // A client that does not read its answers must not keep the store from closing.
+                let link = listening.accept(CHECK_EVERY).map(Link::to_client);
                 let link = link.map_err(|source| Error::io("cannot connect", source));
                 if let Err(error) = link.and_then(|link| shared.add(link))
                     && !signal.is_stopped()

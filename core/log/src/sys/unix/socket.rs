@@ -77,8 +77,13 @@ impl StoreSocket {
         }
     }
 
-    /// Takes the next connection. Fails after [`StoreSocket::close`].
-    pub fn accept(&self) -> io::Result<Own<Connection>> {
+    /// Takes the next connection, on which each write waits for at most `write_timeout`. Fails
+    /// after [`StoreSocket::close`].
+    pub fn accept(&self, write_timeout: Duration) -> io::Result<Own<Connection>> {
+        let set_up = |stream: Connection| {
+            stream.set_write_timeout(Some(write_timeout))?;
+            prepared(stream)
+        };
         loop {
             if let [_, true] =
                 ready([self.listener.unchecked(), self.closed.1.unchecked()], true)?[..]
@@ -86,7 +91,11 @@ impl StoreSocket {
                 return Err(io::ErrorKind::NotConnected.into());
             }
             match avoiding_stdio(|| self.listener.get()?.accept()) {
-                Ok((stream, _)) => return Own::not_inherited(prepared(stream)?),
+                Ok((stream, _)) => match set_up(stream) {
+                    // The client has gone. macOS then sets no option.
+                    Err(error) if error.kind() == io::ErrorKind::InvalidInput => {}
+                    stream => return Own::not_inherited(stream?),
+                },
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) => return Err(error),
             }
@@ -228,7 +237,7 @@ mod tests {
         let socket = std::sync::Arc::new(StoreSocket::listen(&path).unwrap());
         let listening = socket.clone();
         let (ended, end) = std::sync::mpsc::channel();
-        let thread = std::thread::spawn(move || ended.send(listening.accept().is_err()));
+        let thread = std::thread::spawn(move || ended.send(listening.accept(PATIENCE).is_err()));
         drop(parent);
         socket.close();
         assert_eq!(end.recv_timeout(PATIENCE), Ok(true));
@@ -240,7 +249,7 @@ mod tests {
         let (_parent, path) = deep_directory();
         let socket = StoreSocket::listen(&path).unwrap();
         let _client = connect(&path, PATIENCE).unwrap();
-        let accepted = socket.accept().unwrap();
+        let accepted = socket.accept(PATIENCE).unwrap();
         let mut stream = accepted.get().unwrap();
         assert!(!rustix::fs::fcntl_getfl(stream).unwrap().contains(rustix::fs::OFlags::NONBLOCK));
         stream.set_nonblocking(true).unwrap();
