@@ -1,14 +1,16 @@
 """Stores with many files under the limits of a process."""
 
 import os
+import socket
 import subprocess
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 import cairnlog
-from conftest import run_program
+from conftest import run_program, wait_until
 
 DESCRIPTORS = """
 import os, resource, cairnlog
@@ -82,6 +84,30 @@ def test_a_shared_store_without_descriptors_fails_and_is_free_again(tmp_path: Pa
     outcomes = run(SHARED, tmp_path).splitlines()
     assert all(outcome == "closed" or "Too many open files" in outcome for outcome in outcomes)
     assert outcomes[0] != outcomes[-1] == "closed"
+
+
+def check_that_connections_leave_no_descriptors(family, address):
+    def opened():
+        return len(os.listdir("/dev/fd")) - before
+
+    before = len(os.listdir("/dev/fd"))
+    with ExitStack() as clients:
+        for _ in range(30):
+            clients.enter_context(socket.socket(family)).connect(address)
+        wait_until(lambda: opened() > 50)
+    wait_until(lambda: opened() < 10)
+
+
+def test_a_leader_frees_the_descriptors_of_ended_connections(open_store, directory, monkeypatch):
+    open_store(shared=True)
+    monkeypatch.chdir(directory)
+    check_that_connections_leave_no_descriptors(socket.AF_UNIX, "socket")
+
+
+def test_a_master_frees_the_descriptors_of_ended_connections(open_store):
+    master = open_store(role="async_master", ha_listen_port=0, replication_peers="127.0.0.1")
+    host, port = master.replication_status().address.split(":")
+    check_that_connections_leave_no_descriptors(socket.AF_INET, (host, int(port)))
 
 
 @pytest.mark.needs_linux("vm.max_map_count")

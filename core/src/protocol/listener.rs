@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream, ToSocketAddrs};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::link::Link;
@@ -22,7 +22,8 @@ const ACCEPT_INTERVAL: Duration = Duration::from_millis(50);
 /// A connection. Its socket belongs to the store.
 pub(crate) type Socket = Own<TcpStream>;
 
-type Connections = Mutex<Vec<(Arc<Socket>, ServiceThread)>>;
+/// A socket belongs to the thread that serves it, so its descriptor is free when it has ended.
+type Connections = Mutex<Vec<(Weak<Socket>, ServiceThread)>>;
 
 /// A listening socket and its connections.
 #[derive(Debug)]
@@ -85,7 +86,7 @@ impl Listener {
     pub(crate) fn stop(&self) {
         self.close();
         for (link, thread) in self.connections.lock().drain(..) {
-            link.close();
+            link.upgrade().inspect(|link| link.close());
             thread.stop_and_join();
         }
     }
@@ -98,8 +99,8 @@ fn begin(
     serve: impl FnOnce(Arc<Socket>) + Send + 'static,
 ) -> Result<()> {
     let stream = prepare(stream).map_err(|source| Error::io("the connection broke", source))?;
-    let stream = Arc::new(stream);
-    let own = Arc::clone(&stream);
+    let own = Arc::new(stream);
+    let stream = Arc::downgrade(&own);
     let body = move |_: &Signal| {
         tracing::info!(%peer, "connected");
         serve(Arc::clone(&own));
@@ -107,8 +108,7 @@ fn begin(
     };
     let thread = ServiceThread::start("cairn-ha-peer", Arc::default(), body, panicked)?;
     let mut connections = connections.lock();
-    // The thread of an ended connection has dropped its stream.
-    connections.retain(|(stream, _)| Arc::strong_count(stream) > 1);
+    connections.retain(|(stream, _)| stream.strong_count() > 0);
     connections.push((stream, thread));
     Ok(())
 }

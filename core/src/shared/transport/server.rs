@@ -2,8 +2,8 @@
 //! [appends that wait for their sync](super::gather).
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -43,7 +43,8 @@ pub(crate) enum Reply {
     Nothing,
 }
 
-type Connections = Mutex<Vec<(Arc<Link>, ServiceThread)>>;
+/// A link belongs to the thread that serves it, so its descriptor is free when it has ended.
+type Connections = Mutex<Vec<(Weak<Link>, ServiceThread)>>;
 
 /// Takes the connections of clients, until it is stopped.
 pub(crate) struct Server {
@@ -122,10 +123,11 @@ impl Server {
         ends.store(true, Ordering::Release);
         self.stop_listening();
         let connections = std::mem::take(&mut *connections.lock());
-        connections.iter().for_each(|(link, _)| link.close_requests());
+        let links: Vec<_> = connections.iter().filter_map(|(link, _)| link.upgrade()).collect();
+        links.iter().for_each(|link| link.close_requests());
         connections.iter().for_each(|(_, thread)| thread.stop_and_join());
         gatherer.stop();
-        connections.iter().for_each(|(link, _)| link.close());
+        links.iter().for_each(|link| link.close());
     }
 }
 
@@ -140,8 +142,8 @@ impl Drop for Listener {
 impl Served {
     /// Starts the thread of a new connection.
     fn add(self: &Arc<Self>, link: Link) -> Result<()> {
-        let link = Arc::new(link);
-        let own = Arc::clone(&link);
+        let own = Arc::new(link);
+        let link = Arc::downgrade(&own);
         let shared = Arc::clone(self);
         let body = move |_: &Signal| match shared.serve(&own, &mut *(shared.begin)()) {
             Ok(Line::Appends) => {}
@@ -153,7 +155,7 @@ impl Served {
         };
         let thread = ServiceThread::start("cairn-client", Arc::default(), body, panicked)?;
         let mut connections = self.connections.lock();
-        connections.retain(is_open);
+        connections.retain(|(link, _)| link.strong_count() > 0);
         connections.push((link, thread));
         Ok(())
     }
@@ -213,9 +215,4 @@ impl Served {
         }
         Ok(Line::Calls)
     }
-}
-
-/// The thread of an ended connection has dropped its link.
-fn is_open((link, _): &(Arc<Link>, ServiceThread)) -> bool {
-    Arc::strong_count(link) > 1
 }
