@@ -287,8 +287,8 @@ cluster: python-package stock-judge
 	$(pytest) $(if $(NAME),-k "$(NAME)")
 
 # Runs the outbox with PostgreSQL and MariaDB, which must be installed, and its examples in C and
-# Rust. Also runs it in gunicorn and in uWSGI, which the first run compiles with Python's headers.
-# NAME=... runs only the tests whose name contains it.
+# Rust. Also runs it in gunicorn and in uWSGI, which the first run compiles with Python's headers
+# and libpython. NAME=... runs only the tests whose name contains it.
 databases: in_network = $(loopback)
 databases: python-package
 	tools/supply/venv.sh uwsgi-venv requirements-uwsgi.txt
