@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import cairnlog
-from conftest import run_program, wait_until
+from conftest import LONG, run_program, wait_until
 
 DESCRIPTORS = """
 import os, resource, cairnlog
@@ -87,15 +87,17 @@ def test_a_shared_store_without_descriptors_fails_and_is_free_again(tmp_path: Pa
 
 
 def check_that_connections_leave_no_descriptors(family, address):
-    def opened():
-        return len(os.listdir("/dev/fd")) - before
-
     before = len(os.listdir("/dev/fd"))
-    with ExitStack() as clients:
-        for _ in range(30):
-            clients.enter_context(socket.socket(family)).connect(address)
-        wait_until(lambda: opened() > 50)
-    wait_until(lambda: opened() < 10)
+    with ExitStack() as stack:
+        clients = [stack.enter_context(socket.socket(family)) for _ in range(30)]
+        for client in clients:
+            client.connect(address)
+        # When the store has ended the last connection, it has accepted all.
+        clients[-1].settimeout(LONG)
+        clients[-1].shutdown(socket.SHUT_WR)
+        while clients[-1].recv(1024):
+            pass
+    wait_until(lambda: len(os.listdir("/dev/fd")) < before + 10)
 
 
 def test_a_leader_frees_the_descriptors_of_ended_connections(open_store, directory, monkeypatch):
