@@ -117,10 +117,10 @@
 
 // The version of this header; cairn_version_number() tells that of the loaded library.
 #define CAIRN_VERSION_MAJOR 0
-#define CAIRN_VERSION_MINOR 7
+#define CAIRN_VERSION_MINOR 8
 #define CAIRN_VERSION_PATCH 0
-#define CAIRN_VERSION_NUMBER 7000
-#define CAIRN_VERSION_STRING "0.7.0"
+#define CAIRN_VERSION_NUMBER 8000
+#define CAIRN_VERSION_STRING "0.8.0"
 
 // The initial value of a struct with struct_size: the size, and 0 in all other fields.
 #ifdef __cplusplus
@@ -4381,7 +4381,7 @@ cairn_status cairn_message_init(struct cairn_message *out_message,
 // Also in cairnlog-lite.
 uint32_t cairn_version_number(void);
 
-// Returns the version of the loaded library, for example `"0.7.0"`. The text is never freed.
+// Returns the version of the loaded library, for example `"0.8.0"`. The text is never freed.
 //
 // Also in cairnlog-lite.
 const char *cairn_version_string(void);

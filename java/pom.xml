@@ -10,7 +10,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.cairnlog</groupId>
   <artifactId>cairnlog</artifactId>
-  <version>0.7.0</version>
+  <version>0.8.0</version>
   <packaging>jar</packaging>
   <name>cairnlog</name>
   <description>A durable message log inside your program, in the file format of Apache RocketMQ</description>

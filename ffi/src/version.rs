@@ -26,7 +26,7 @@ pub extern "C" fn cairn_version_number() -> u32 {
         + part(env!("CARGO_PKG_VERSION_PATCH"))
 }
 
-/// Returns the version of the loaded library, for example `"0.7.0"`. The text is never freed.
+/// Returns the version of the loaded library, for example `"0.8.0"`. The text is never freed.
 #[unsafe(no_mangle)]
 pub extern "C" fn cairn_version_string() -> *const c_char {
     VERSION_TEXT.as_ptr().cast()

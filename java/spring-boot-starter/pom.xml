@@ -10,7 +10,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.cairnlog</groupId>
   <artifactId>cairnlog-spring-boot-starter</artifactId>
-  <version>0.7.0</version>
+  <version>0.8.0</version>
   <name>cairnlog-spring-boot-starter</name>
   <description>Durable jobs for Spring Boot, without a broker</description>
   <url>https://github.com/cairnlog/cairnlog</url>
@@ -54,7 +54,7 @@
     <dependency>
       <groupId>io.cairnlog</groupId>
       <artifactId>cairnlog</artifactId>
-      <version>0.7.0</version>
+      <version>0.8.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>

@@ -14,7 +14,7 @@ OUTPUTS = tomllib.loads(Path(__file__).with_name("outputs.toml").read_text())
 
 def c_flags(source: Path) -> list[str]:
     """The standards are those of the release."""
-    standard = "c++17" if source.suffix == ".cc" else "c11"
+    standard = "c++23" if source.suffix == ".cc" else "c23"
     return [f"-std={standard}", "-D_POSIX_C_SOURCE=200809L", "-O0"]
 
 

@@ -14,8 +14,8 @@ from pathlib import Path
 import cairnlog
 from harness.build_outputs import CHECKOUT
 
-VERSION = "0.6.0"
-COMMIT = "7bd7394d"
+VERSION = "0.7.0"
+COMMIT = "0e855c4c"
 TAKEN = (
     "README.md",
     "docs/*.md",

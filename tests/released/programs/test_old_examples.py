@@ -26,6 +26,7 @@ from harness.build_outputs import (
 from harness.output import output_of
 from harness.systems import shared_library
 from languages.mailer import FOLDERS, run_mailer
+from project.observed_task import run_observed
 
 JAVA = "java/src/test/java/io/cairnlog/examples"
 
@@ -64,8 +65,7 @@ def test_rust(name: str, old: Path, tmp_path: Path) -> None:
     "name", cases_with_outputs(f"{JAVA}/*.java", "java/src/test/java/io/cairnlog/ExamplesTest.java")
 )
 def test_java(name: str, old: Path, tmp_path: Path) -> None:
-    # The examples share the compiled classes of the package.
-    *java, main = java_program(old / name, old)
+    *java, main = java_program(old / name, tmp_path)
     run_example([*java, f"io.cairnlog.examples.{main}"], old / name, tmp_path)
 
 
@@ -79,6 +79,16 @@ def test_the_shop_for_django_passes_its_tests(old: Path, tmp_path: Path) -> None
     command = [sys.executable, manage, "test", "orders"]
     ended = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=120)
     assert ended.returncode == 0 and "Ran 0 tests" not in ended.stderr, ended.stderr
+
+
+def test_the_recipes_trace_and_report_a_task(old: Path, tmp_path: Path) -> None:
+    recipes = (old / "python/examples/recipes").glob("*.py")
+    run_observed({path.name: path.read_text() for path in recipes}, tmp_path, time_limit="")
+
+
+@pytest.mark.parametrize("name", cases("python/examples/recipes/fan_in.py"))
+def test_the_fan_in_adds_up_its_parts(name: str, old: Path, tmp_path: Path) -> None:
+    assert output_of([sys.executable, str(old / name)], tmp_path) == "5 words\n"
 
 
 WEBHOOK = """

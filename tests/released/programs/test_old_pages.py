@@ -15,14 +15,12 @@ from pathlib import Path
 
 import pytest
 
-import cairnlog
 import release
 from harness.build_outputs import CHECKOUT, built, rust_program
 from harness.home import install
 from harness.output import output_of
 from harness.page_runs import environment_of_examples, run_first_steps, run_page, run_tutorial
-from harness.pages import blocks_in, commands, saved_files
-from project.observed_task import run_observed
+from harness.pages import blocks_in, commands
 
 PAGES = {name: blocks_in(text) for name, text in release.files().items() if name.endswith(".md")}
 FIRST_STEPS = [
@@ -72,19 +70,6 @@ def test_the_first_program_in_rust_prints_what_the_page_shows(tmp_path: Path) ->
     source.write_text(texts("docs/rust.md", "rust")[0])
     [(_, shown)] = commands(texts("docs/rust.md", "console")[0])
     assert output_of(rust_program(source, tmp_path), tmp_path) == shown
-
-
-def test_the_recipes_trace_and_report_a_task(tmp_path: Path) -> None:
-    run_observed(saved_files(PAGES["docs/recipes.md"]), tmp_path, time_limit="")
-
-
-def test_the_recipe_for_data_frames_exports_a_topic(tmp_path: Path) -> None:
-    with cairnlog.Store.open(tmp_path / "data") as store:
-        store.append("orders", '{"pears": 20}')
-        store.append("other", "{}")
-    recipe = saved_files(PAGES["docs/recipes.md"])["export.py"]
-    output_of([sys.executable, "-c", f"{recipe}export('data', 'orders', 'orders.jsonl')"], tmp_path)
-    assert (tmp_path / "orders.jsonl").read_text() == '{"pears": 20}\n'
 
 
 SLAVE = """

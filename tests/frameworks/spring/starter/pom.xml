@@ -32,7 +32,7 @@
     <dependency>
       <groupId>io.cairnlog</groupId>
       <artifactId>cairnlog-spring-boot-starter</artifactId>
-      <version>0.7.0</version>
+      <version>0.8.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.boot</groupId>
