@@ -1,4 +1,11 @@
-//! `CommitRealTimeService`: in pool mode, copies records from private buffers to the page cache.
+//! `CommitRealTimeService`: with `transient_store_pool_enable`, copies records from the pool's
+//! buffers to the page cache.
+//!
+//! * **When it runs:** after each `commit_interval_ms`, and with `wake_commit_when_append` after
+//!   each append.
+//! * **What it commits:** all that is published if that fills `commit_least_pages`, and any amount
+//!   if it has committed nothing for `commit_thorough_interval_ms`. It never syncs.
+//! * **Whom it wakes:** the flush service and readers, after each commit that wrote something.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,40 +14,60 @@ use super::{FlushContext, FlushService};
 use crate::files::mapped::IntervalWait;
 use crate::options::StoreOptions;
 use crate::runtime::error::Result;
-use crate::runtime::pool::{Needs, Service};
+use crate::runtime::pool::{Needs, Next, Service};
 use crate::runtime::service::{Signal, Wake};
 
-/// Starts the service. It commits at intervals, if there is enough to commit or enough time has
-/// passed. After each commit that wrote something, it wakes the flush service.
-///
-/// When it ends, it leaves the rest to the last run of the flush service.
-pub(super) fn start_commit_real_time(
+pub(super) struct CommitRealTimeService {
     context: Arc<FlushContext>,
     flush: Arc<FlushService>,
-    options: &StoreOptions,
-) -> Result<Service> {
-    let interval = Duration::from_millis(options.commit_interval_ms);
-    let thorough_interval = Duration::from_millis(options.commit_thorough_interval_ms);
-    let least_pages = options.commit_least_pages;
-    let panicked = Arc::clone(&context);
-    let signal = Arc::<Signal>::default();
-    let mut wait = IntervalWait::new(&context.queue, &signal, interval);
-    let first = wait.begin();
-    let mut last_commit = Instant::now();
-    let step = move |wake| {
-        if let Some(next) = wait.prolong(wake) {
+    interval: IntervalWait,
+    thorough_interval: Duration,
+    least_pages: u64,
+    last_commit: Instant,
+}
+
+impl CommitRealTimeService {
+    pub(super) fn start(
+        context: Arc<FlushContext>,
+        flush: Arc<FlushService>,
+        options: &StoreOptions,
+    ) -> Result<Service> {
+        let signal = Arc::<Signal>::default();
+        let interval = Duration::from_millis(options.commit_interval_ms);
+        let mut this = Self {
+            context: Arc::clone(&context),
+            flush,
+            interval: IntervalWait::new(&context.queue, &signal, interval),
+            thorough_interval: Duration::from_millis(options.commit_thorough_interval_ms),
+            least_pages: options.commit_least_pages,
+            last_commit: Instant::now(),
+        };
+        let first = this.interval.begin();
+        let on_panic = move |message: String| {
+            context.fence.raise_after_panic("CommitRealTimeService", &message);
+            context.completions.wakeup();
+        };
+        Service::start(signal, Needs::Nothing, first, move |wake| this.step(wake), on_panic)
+    }
+
+    fn step(&mut self, wake: Wake) -> Next {
+        if let Some(next) = self.interval.prolong(wake) {
             return next;
         }
-        let pages = if last_commit.elapsed() >= thorough_interval { 0 } else { least_pages };
-        // A failure raises the fence, which reports it to all callers.
-        if wake != Wake::Stopped && context.commit(pages).is_ok_and(|moved| moved) {
-            last_commit = Instant::now();
-            flush.wakeup();
+        // At the end, the last run of the flush service commits the rest.
+        if wake != Wake::Stopped {
+            self.commit();
         }
-        wait.begin()
-    };
-    Service::start(signal, Needs::Nothing, first, step, move |message| {
-        panicked.fence.raise_after_panic("CommitRealTimeService", &message);
-        panicked.completions.wakeup();
-    })
+        self.interval.begin()
+    }
+
+    fn commit(&mut self) {
+        let is_thorough = self.last_commit.elapsed() >= self.thorough_interval;
+        let least_pages = if is_thorough { 0 } else { self.least_pages };
+        // A failure raises the fence, which reports it to all callers.
+        if self.context.commit(least_pages).is_ok_and(|has_moved| has_moved) {
+            self.last_commit = Instant::now();
+            self.flush.wakeup();
+        }
+    }
 }

@@ -1,6 +1,13 @@
-//! `FlushRealTimeService`: asynchronous flush. It syncs at intervals, if there is enough to sync or
-//! enough time has passed. A caller that asks for a sync gets it at once, and tails get it at their
-//! pace.
+//! `FlushRealTimeService`: the flush service of `flush_mode=async`.
+//!
+//! * **When it runs:** after each `flush_interval_ms`, and at once for a caller of `flush`. Tails
+//!   get a run at their pace (`tails.rs`). Without `flush_timed`, each wakeup counts as the end of
+//!   an interval.
+//! * **What it commits and syncs:** for callers and tails, all that is published. After an
+//!   interval, it syncs what is committed if that fills `flush_least_pages`, and any amount once in
+//!   each `flush_thorough_interval_ms`.
+//! * **Whom it wakes:** the callers and tails of the run, the thread that completes asynchronous
+//!   appends, and those who wait for the durable offset to move.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,14 +22,24 @@ use crate::runtime::pool::Next;
 use crate::runtime::service::Wake;
 
 pub(super) struct FlushRealTimeService {
+    runs: Arc<FlushRuns>,
+    interval: IntervalWait,
     thorough_interval: Duration,
     least_pages: u64,
     is_timed: bool,
-    interval: IntervalWait,
     last_thorough: Instant,
     pace: TailPace,
-    /// Whether it waits for the turn of the tails, and not for its interval.
-    waits_for_tails: bool,
+    timer: Timer,
+}
+
+/// The time for which the service waits.
+#[derive(Clone, Copy)]
+enum Timer {
+    /// The end of its interval.
+    Interval,
+    /// The next sync that the pace of the tails allows. That comes soon, so it replaces the timed
+    /// sync.
+    Tails,
 }
 
 impl FlushRealTimeService {
@@ -33,42 +50,73 @@ impl FlushRealTimeService {
         let runs = Arc::new(FlushRuns::new("FlushRealTimeService", context));
         // Many programs flush only once.
         runs.skip_zeros();
-        let mut state = Self {
+        let mut this = Self {
+            runs: Arc::clone(&runs),
+            interval: runs.interval_wait(Duration::from_millis(options.flush_interval_ms)),
             thorough_interval: Duration::from_millis(options.flush_thorough_interval_ms),
             least_pages: options.flush_least_pages,
             is_timed: options.flush_timed,
-            interval: runs.interval_wait(Duration::from_millis(options.flush_interval_ms)),
             last_thorough: Instant::now(),
             pace: TailPace::new(Instant::now()),
-            waits_for_tails: false,
+            timer: Timer::Interval,
         };
-        let first = state.interval.begin();
-        let service = runs.start_service(first, move |runs, wake| state.step(runs, wake))?;
+        let service = runs.start_service(this.interval.begin(), move |wake| this.step(wake))?;
         Ok(FlushService { runs, service, is_woken_by_appends: !options.flush_timed })
     }
 
-    fn step(&mut self, runs: &FlushRuns, wake: Wake) -> Next {
-        if self.waits_for_tails {
-            // No timed sync is needed, because that of the tails comes soon.
-            runs.run_if_asked();
-        } else if let Some(next) = self.interval.prolong(wake) {
-            return next;
-        } else {
-            runs.run_if_asked();
-            if wake == Wake::TimedOut || !self.is_timed {
-                self.run_timed(runs);
+    fn step(&mut self, wake: Wake) -> Next {
+        match (wake, self.timer) {
+            (Wake::Stopped, _) => return self.runs.run_last(),
+            (_, Timer::Tails) => self.sync_for_callers(),
+            (_, Timer::Interval) => {
+                if let Some(next) = self.interval.prolong(wake) {
+                    return next;
+                }
+                self.sync_for_callers();
+                if wake == Wake::TimedOut || !self.is_timed {
+                    self.sync_after_interval();
+                }
             }
         }
-        let left = runs.run_for_tails(&mut self.pace);
-        self.waits_for_tails = left.is_some();
-        if self.waits_for_tails { Next::Wait(left) } else { self.interval.begin() }
+        if let Some(left) = self.sync_for_tails() {
+            self.timer = Timer::Tails;
+            return Next::Wait(Some(left));
+        }
+        self.timer = Timer::Interval;
+        self.interval.begin()
     }
 
-    fn run_timed(&mut self, runs: &FlushRuns) {
+    fn sync_for_callers(&self) {
+        if self.runs.has_callers() {
+            let mut next = self.runs.lock_after_callers();
+            // The last caller may have made the run itself.
+            if self.runs.has_callers() {
+                self.runs.run(&mut next);
+            }
+        }
+    }
+
+    fn sync_after_interval(&mut self) {
         let is_thorough = self.last_thorough.elapsed() >= self.thorough_interval;
         if is_thorough {
             self.last_thorough = Instant::now();
         }
-        runs.run_timed(if is_thorough { 0 } else { self.least_pages });
+        self.runs.sync_committed(if is_thorough { 0 } else { self.least_pages });
+    }
+
+    /// Makes a run if tails wait and their pace allows it. Otherwise returns how long they must
+    /// still wait.
+    fn sync_for_tails(&mut self) -> Option<Duration> {
+        if !self.runs.has_unserved_tails() {
+            return None;
+        }
+        let now = Instant::now();
+        let left = self.pace.time_left(now);
+        if !left.is_zero() {
+            return Some(left);
+        }
+        self.pace.count(now);
+        self.runs.run(&mut self.runs.lock());
+        None
     }
 }

@@ -2,7 +2,9 @@
 //!
 //! They know positions and files, but not messages. A store runs either `GroupCommitService` or
 //! `FlushRealTimeService`, and only this one moves the durable position. Both make the same
-//! runs, at different times. In pool mode, `CommitRealTimeService` runs beside them.
+//! runs (`runs.rs`), at different times. In pool mode, `CommitRealTimeService` runs beside them.
+//! Each of the three is a struct with a function `step`, which a thread of the pool calls at each
+//! wakeup.
 //!
 //! The first failure raises the fence. All waiting callers then get the error, and no write or sync
 //! is retried.
@@ -28,7 +30,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub(crate) use acknowledged::Acknowledged;
 pub use acknowledged::sync_too_late;
 pub(crate) use checkpoint::start_checkpoint_service;
-use commit_real_time::start_commit_real_time;
+use commit_real_time::CommitRealTimeService;
 pub use completion::{Completion, CompletionSink};
 pub use completion::{Completions, PendingCompletion};
 use flush_real_time::FlushRealTimeService;
@@ -130,7 +132,7 @@ impl FlushServices {
             FlushMode::Async => FlushRealTimeService::start(Arc::clone(&context), options)?,
         });
         let commit = if options.transient_store_pool_enable {
-            Some(start_commit_real_time(context, Arc::clone(&sync), options)?)
+            Some(CommitRealTimeService::start(context, Arc::clone(&sync), options)?)
         } else {
             None
         };

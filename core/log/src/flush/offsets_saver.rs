@@ -26,7 +26,7 @@ pub(crate) struct OffsetsSaver {
     /// The position and the size of the offsets that were last saved.
     pub(crate) saved_at: u64,
     pub(crate) saved_bytes: u64,
-    /// They wait until the log is durable up to their position.
+    /// The offsets that are taken, but not saved until the log is durable up to their position.
     pub taken: Option<NextOffsets>,
 }
 

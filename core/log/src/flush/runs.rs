@@ -1,5 +1,6 @@
-//! The runs of a flush service. One run serves all callers that asked during the previous one, and
-//! syncs as many files as needed. The service decides when its thread makes a run.
+//! The runs, which `GroupCommitService` and `FlushRealTimeService` share. One run serves all
+//! callers that asked during the previous one, and syncs as many files as needed. The file of each
+//! service says when its thread makes a run.
 //!
 //! Each sync of an open log happens here, under one lock: that of a group, on any thread, the timed
 //! one, and that of zeros. They must not overlap, because the system reports a failed write to only
@@ -13,7 +14,7 @@ use std::time::{Duration, Instant};
 use super::expected_callers::{ExpectedCallers, FinishedSync};
 use super::group::{FlushGroup, FlushGroups, Joined};
 use super::group_delay::GroupDelay;
-use super::tails::{TailPace, WaitingTails};
+use super::tails::WaitingTails;
 use super::zeros::{IDLE_AFTER, ZerosAhead};
 use super::{FlushContext, store_closed};
 use crate::commit_log::FreeSpace;
@@ -54,9 +55,9 @@ pub(super) struct FlushRuns {
 
 /// What the next run waits for before it begins, and what it writes besides its group.
 #[derive(Debug)]
-struct NextRun {
+pub(super) struct NextRun {
     callers: ExpectedCallers,
-    async_appends: GroupDelay,
+    pub(super) async_appends: GroupDelay,
     zeros: ZerosAhead,
     /// When the last run that had a group has ended.
     last_group_end: Instant,
@@ -85,23 +86,20 @@ impl FlushRuns {
         }
     }
 
-    /// Starts the service. When it must end, it syncs the rest of the log in place of a `step`.
+    /// Starts the service that makes these runs. Its `step` must end with [`FlushRuns::run_last`].
     pub(super) fn start_service(
         self: &Arc<Self>,
         first: Next,
-        mut step: impl FnMut(&Self, Wake) -> Next + Send + 'static,
+        step: impl FnMut(Wake) -> Next + Send + 'static,
     ) -> Result<Service> {
         let runs = Arc::clone(self);
-        let panicked = Arc::clone(self);
-        let step = move |wake| {
-            if wake != Wake::Stopped {
-                return step(&runs, wake);
-            }
-            runs.run_last();
-            Next::Wait(None)
-        };
-        let on_panic = move |message: String| panicked.after_panic(&message);
+        let on_panic = move |message: String| runs.after_panic(&message);
         Service::start(Arc::clone(&self.signal), Needs::Nothing, first, step, on_panic)
+    }
+
+    /// Whether the service has been told to end.
+    pub(super) fn must_end(&self) -> bool {
+        self.signal.is_stopped()
     }
 
     /// The wait of the service for a caller, or until a timed sync may be due.
@@ -113,32 +111,28 @@ impl FlushRuns {
         self.free_space.get_or_init(|| free_space);
     }
 
-    /// The end of the log, if zeros are due when it stays there for [`IDLE_AFTER`].
-    pub(super) fn awaited_idle_end(&self) -> Option<u64> {
-        self.awaits_idle_time.load(Ordering::Relaxed).then(|| self.context.queue.published())
+    /// Whether zeros are due when the log has been idle for [`IDLE_AFTER`].
+    pub(super) fn awaits_idle_time(&self) -> bool {
+        self.awaits_idle_time.load(Ordering::Relaxed)
     }
 
-    /// Writes and syncs zeros for the next burst, while the log still ends at `log_end`.
-    pub(super) fn use_idle_time(&self, log_end: u64) {
+    /// Writes and syncs the next piece of zeros for an idle log. False if none is due any more.
+    pub(super) fn sync_more_zeros(&self, log_end: u64) -> bool {
         let queue = &self.context.queue;
         debug_assert!(queue.staging().is_some(), "mapped appends could meet these zeros");
-        while queue.published() == log_end
-            && self.groups.callers() == 0
-            && !self.signal.is_stopped()
-        {
-            let mut next = self.running.lock();
-            next.zeros.after_pause(log_end);
-            let has_synced = self.file_for_zeros().is_some_and(|file| {
-                next.zeros.for_idle_time(log_end, file.reserved_end()).is_some_and(|zeros| {
-                    let sync = || file.sync(log_end..log_end).map(|()| true);
-                    queue.write_zeros(&file, zeros) && self.context.guarded(sync).is_ok()
-                })
-            });
-            if !has_synced {
-                next.zeros.stop_preparing();
-                return self.awaits_idle_time.store(false, Ordering::Relaxed);
-            }
+        let mut next = self.lock();
+        next.zeros.after_pause(log_end);
+        let has_synced = self.file_for_zeros().is_some_and(|file| {
+            next.zeros.for_idle_time(log_end, file.reserved_end()).is_some_and(|zeros| {
+                let sync = || file.sync(log_end..log_end).map(|()| true);
+                queue.write_zeros(&file, zeros) && self.context.guarded(sync).is_ok()
+            })
+        });
+        if !has_synced {
+            next.zeros.stop_preparing();
+            self.awaits_idle_time.store(false, Ordering::Relaxed);
         }
+        has_synced
     }
 
     /// `None` if the log gains nothing from zeros, or is fenced.
@@ -203,49 +197,20 @@ impl FlushRuns {
         group
     }
 
-    /// Runs if tails wait and their pace allows it. Otherwise returns how long they must still
-    /// wait.
-    pub(super) fn run_for_tails(&self, pace: &mut TailPace) -> Option<Duration> {
-        // The last sync may have covered them.
+    /// Whether a caller waits for the next run.
+    pub(super) fn has_callers(&self) -> bool {
+        self.groups.callers() > 0
+    }
+
+    /// Wakes the tails if the last sync has covered them. Returns whether tails still wait.
+    pub(super) fn has_unserved_tails(&self) -> bool {
         self.tails.complete_up_to(self.context.queue.durable().get());
-        if self.tails.is_empty() {
-            return None;
-        }
-        let now = Instant::now();
-        let left = pace.time_left(now);
-        if !left.is_zero() {
-            return Some(left);
-        }
-        pace.count(now);
-        self.run_locked(&mut self.running.lock());
-        None
-    }
-
-    /// Commits and syncs everything published, also if no caller has asked. Only the service's
-    /// thread calls this.
-    pub(super) fn run(&self) {
-        let mut next = self.wait_for_callers();
-        let FlushContext { queue, completions, .. } = &*self.context;
-        if completions.are_awaited() {
-            let begin = Instant::now();
-            next.async_appends.wait(|| begin.elapsed(), || queue.unsynced_bytes());
-        }
-        self.run_locked(&mut next);
-    }
-
-    /// Like [`FlushRuns::run`], but only if a caller has asked.
-    pub(super) fn run_if_asked(&self) {
-        if self.groups.callers() > 0 {
-            let mut next = self.wait_for_callers();
-            if self.groups.callers() > 0 {
-                self.run_locked(&mut next);
-            }
-        }
+        !self.tails.is_empty()
     }
 
     /// Syncs if at least `least_pages` committed pages are waiting, or any byte if that is 0.
-    pub(super) fn run_timed(&self, least_pages: u64) {
-        let mut next = self.running.lock();
+    pub(super) fn sync_committed(&self, least_pages: u64) {
+        let mut next = self.lock();
         let begin = Instant::now();
         // A failure raises the fence, which reports it to all callers.
         if self.context.flush(least_pages).is_ok_and(|has_synced| has_synced) {
@@ -256,23 +221,30 @@ impl FlushRuns {
         self.context.completions.wakeup();
     }
 
-    fn run_last(&self) {
-        let mut next = self.running.lock();
+    /// Syncs the rest of the log, and refuses all later callers.
+    pub(super) fn run_last(&self) -> Next {
+        let mut next = self.lock();
         next.zeros.skip_groups();
-        self.run_locked(&mut next);
+        self.run(&mut next);
         drop(next);
         self.groups.close(&Err(store_closed()));
         self.tails.close(&Err(store_closed()));
+        Next::Wait(None)
     }
 
     /// Lets the next groups be synced without zeros.
     pub(super) fn skip_zeros(&self) {
-        self.running.lock().zeros.skip_groups();
+        self.lock().zeros.skip_groups();
+    }
+
+    /// Takes the lock for a run.
+    pub(super) fn lock(&self) -> MutexGuard<'_, NextRun> {
+        self.running.lock()
     }
 
     /// Takes the lock for a run when the expected callers are there, or when their time is over.
-    fn wait_for_callers(&self) -> MutexGuard<'_, NextRun> {
-        let mut next = self.running.lock();
+    pub(super) fn lock_after_callers(&self) -> MutexGuard<'_, NextRun> {
+        let mut next = self.lock();
         // The lock is free during this wait, so that the last caller can run the sync itself.
         while let Some(left) = next.callers.time_left(self.groups.callers(), Instant::now()) {
             if MutexGuard::unlocked(&mut next, || self.signal.wait(Some(left))) == Wake::Stopped {
@@ -302,13 +274,14 @@ impl FlushRuns {
         let Some(mut next) = self.running.try_lock() else {
             return false;
         };
-        if let Err(message) = catch_panic(|| self.run_locked(&mut next)) {
+        if let Err(message) = catch_panic(|| self.run(&mut next)) {
             self.after_panic(&message);
         }
         true
     }
 
-    fn run_locked(&self, next: &mut NextRun) {
+    /// Commits and syncs all that is published, and wakes the callers and tails that wait for it.
+    pub(super) fn run(&self, next: &mut NextRun) {
         let queue = &self.context.queue;
         let begin = Instant::now();
         let durable = queue.durable().get();
@@ -361,6 +334,7 @@ mod tests {
 
     use super::*;
     use crate::files::mapped::MappedFileQueue;
+    use crate::flush::group_commit::GroupCommitService;
     use crate::flush::{Acknowledged, Completion, CompletionSink, Completions, PendingCompletion};
     use crate::runtime::error::Error;
     use crate::runtime::fence::Fence;
@@ -436,8 +410,8 @@ mod tests {
             let runs = Arc::new(expecting_three_callers());
             let group = runs.request(true);
             assert_eq!(runs.signal.wait(Some(Duration::ZERO)), Wake::Notified);
-            let service = Arc::clone(&runs);
-            std::thread::spawn(move || service.run());
+            let service = GroupCommitService::new(&runs);
+            std::thread::spawn(move || service.do_commit());
             runs.request(true);
             // A run that does not wait would end in this time.
             assert!(!is_done_within(&group, Duration::from_millis(50)));
@@ -460,18 +434,19 @@ mod tests {
     fn a_run_waits_only_where_appends_are_in_flight() {
         let longest = Duration::from_secs(60);
         let delay = GroupDelay { in_flight_bytes: 100, longest, runs_at_once: 0 };
-        let runs = without_files();
+        let runs = Arc::new(without_files());
+        let service = GroupCommitService::new(&runs);
         let FlushContext { queue, fence, completions, .. } = &*runs.context;
         let begin = Instant::now();
         for _ in 0..2 {
             runs.running.lock().async_appends = delay.clone();
-            runs.run();
+            service.do_commit();
         }
         assert!(begin.elapsed() < longest, "it waited for threads");
         completions.submit(in_flight());
         runs.running.lock().async_appends = delay;
         std::thread::scope(|scope| {
-            let run = scope.spawn(|| runs.run());
+            let run = scope.spawn(|| service.do_commit());
             // A run that does not wait would end in this time.
             std::thread::sleep(Duration::from_millis(50));
             assert_eq!(fence.cause().map(Error::status), None);
