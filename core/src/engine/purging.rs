@@ -13,6 +13,7 @@ use super::succession::Successor;
 use crate::collections::{OrderedMap, OrderedSet};
 use crate::delivery::group::Groups;
 use crate::delivery::group::backlog::Selection;
+use crate::job_types::jobs::Effect;
 use crate::job_types::jobs::{JobQuery, JobSet};
 use crate::jobs::Revocation;
 use crate::runtime::error::{Error, Result};
@@ -80,7 +81,7 @@ impl Engine {
         if self.lacks_room_to_dispatch() {
             for group in &groups.consumers_of(topic) {
                 let ready = Selection::of(JobQuery::new(group, topic, JobSet::Ready))?;
-                self.delete_dispatched(ready, false)?;
+                self.delete_dispatched(ready, Effect::Apply)?;
             }
         }
         let purge = self.writer.with_job_table_and_time(|table, now_ms| {

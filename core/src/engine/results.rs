@@ -19,12 +19,12 @@ use crate::types::status::Status;
 
 /// A caller that waits for a result is woken when its job ends, but not if a filter skips the job,
 /// or if retention deletes it. So it also looks again after this time.
-const LOOK_AGAIN: Duration = Duration::from_secs(10);
+const RECHECK: Duration = Duration::from_secs(10);
 /// In a slave, the end of a job wakes no caller.
-const LOOK_AGAIN_IN_SLAVE: Duration = Duration::from_secs(1);
+const RECHECK_IN_SLAVE: Duration = Duration::from_secs(1);
 /// A running job that was cancelled also ends when it times out, is given back or loses its worker.
 /// None of these wakes a caller.
-const LOOK_AGAIN_IF_CANCELLED: Duration = Duration::from_millis(100);
+const RECHECK_IF_CANCELLED: Duration = Duration::from_millis(100);
 
 enum Found {
     Result(MessageView),
@@ -106,11 +106,11 @@ impl Engine {
         expires_in: Option<Duration>,
     ) -> Result<ResultLookup> {
         let most = if table.is_revoked(&job.record())? {
-            LOOK_AGAIN_IF_CANCELLED
+            RECHECK_IF_CANCELLED
         } else if self.writer.log.is_copy() {
-            LOOK_AGAIN_IN_SLAVE
+            RECHECK_IN_SLAVE
         } else {
-            LOOK_AGAIN
+            RECHECK
         };
         let look_again_in = expires_in.filter(|it| !it.is_zero()).unwrap_or(most).min(most);
         Ok(ResultLookup::Unfinished { job: Identity::of(&job.record()).id, look_again_in })

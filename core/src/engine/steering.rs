@@ -10,7 +10,7 @@ use crate::delivery::group::backlog::Selection;
 use crate::delivery::group::backlog::dead_letters::Which;
 use crate::delivery::group::rules::record::was_there;
 pub(crate) use crate::job_types::jobs::JobChange as Change;
-use crate::job_types::jobs::{JobQuery, JobSet, JobState};
+use crate::job_types::jobs::{Effect, JobQuery, JobSet, JobState};
 use crate::jobs::{ANY_JOB, Identity, Job, JobProperties, Revocation, Table, check_id};
 use crate::runtime::error::{Error, Result};
 use crate::state::consumer_offsets::{Skip, check_group};
@@ -64,19 +64,19 @@ impl Steering for Engine {
     }
 
     fn retry_jobs(&self, jobs: JobQuery<'_>, before: Option<u64>) -> Result<u64> {
-        self.change_selected(jobs, Change::Retry, false, before.unwrap_or(u64::MAX))
+        self.change_jobs(jobs, Change::Retry, before.unwrap_or(u64::MAX))
     }
 
     fn delete_jobs(&self, jobs: JobQuery<'_>, before: Option<u64>) -> Result<u64> {
-        self.change_selected(jobs, Change::Delete, false, before.unwrap_or(u64::MAX))
+        self.change_jobs(jobs, Change::Delete, before.unwrap_or(u64::MAX))
     }
 
     fn cancel_jobs(&self, jobs: JobQuery<'_>, before: Option<u64>) -> Result<u64> {
-        self.change_selected(jobs, Change::Cancel, false, before.unwrap_or(u64::MAX))
+        self.change_jobs(jobs, Change::Cancel, before.unwrap_or(u64::MAX))
     }
 
     fn count_changes(&self, jobs: JobQuery<'_>, change: Change, before: u64) -> Result<u64> {
-        self.change_selected(jobs, change, true, before)
+        self.change_selected(jobs, change, Effect::OnlyCount, before)
     }
 
     fn unsubscribe(&self, group: &str, topic: &str) -> Result<bool> {
@@ -197,12 +197,21 @@ impl Engine {
     }
 
     /// Retries or deletes the jobs that were there when the log ended at `began`, and returns their
-    /// number. With `only_counts`, changes nothing.
-    pub(crate) fn change_selected(
+    /// number.
+    pub(crate) fn change_jobs(
         &self,
         jobs: JobQuery<'_>,
         change: Change,
-        only_counts: bool,
+        began: u64,
+    ) -> Result<u64> {
+        self.change_selected(jobs, change, Effect::Apply, began)
+    }
+
+    fn change_selected(
+        &self,
+        jobs: JobQuery<'_>,
+        change: Change,
+        effect: Effect,
         began: u64,
     ) -> Result<u64> {
         let JobQuery { group, topic, set, key } = jobs;
@@ -214,13 +223,13 @@ impl Engine {
         let change = if change == Change::Cancel { Change::Delete } else { change };
         if set == JobSet::Ready && !selection.has_group() {
             selection.before = began.min(self.commit_appends());
-            return self.delete_without_group(selection, only_counts);
+            return self.delete_without_group(selection, effect);
         }
         let mut for_room = 0;
         if (set, change) == (JobSet::Ready, Change::Delete) && self.lacks_room_to_dispatch() {
             selection.before = began;
-            for_room = self.delete_dispatched(selection, only_counts)?;
-            if only_counts {
+            for_room = self.delete_dispatched(selection, effect)?;
+            if effect == Effect::OnlyCount {
                 return Ok(for_room);
             }
         }
@@ -230,24 +239,24 @@ impl Engine {
         if change == Change::Delete && matches!(set, JobSet::Ready | JobSet::Retrying) {
             self.dispatch_appended()?;
         }
-        if !only_counts
+        if effect == Effect::Apply
             && (set, change) == (JobSet::Ready, Change::Delete)
             && (self.keeps_jobs() || groups.offsets.start(group, topic).is_some())
             && groups.offsets.consumes(group, topic)
         {
             self.remember_deletion(selection)?;
         }
-        if !only_counts && matches!(set, JobSet::Retrying | JobSet::Scheduled) {
+        if effect == Effect::Apply && matches!(set, JobSet::Retrying | JobSet::Scheduled) {
             self.check_room_for_rows(selection, change)?;
         }
         let letters = key.map_or(Which::Of(topic), |key| Which::WithKey { topic, key });
         let mut count = match (set, change) {
-            (JobSet::Dead, _) if only_counts => {
+            (JobSet::Dead, _) if effect == Effect::OnlyCount => {
                 self.dead_letters(group)?.before(selection.before).count(groups, letters)
             }
             (JobSet::Dead, _) => self.change_letters(group, letters, change, selection.before),
             (JobSet::Ready, _) => Ok(0),
-            _ if only_counts => self.change_rows(selection, |_, _, _| Ok(())),
+            _ if effect == Effect::OnlyCount => self.change_rows(selection, |_, _, _| Ok(())),
             (_, Change::Delete | Change::Cancel) => self.delete_rows(selection),
             (_, Change::Retry) => self.change_rows(selection, |table, rows, now_ms| {
                 rows.iter().try_for_each(|(row, message)| {
@@ -259,7 +268,12 @@ impl Engine {
             (JobSet::Ready | JobSet::Retrying, Change::Delete) => {
                 // A retry can have become due meanwhile.
                 writer.after_change(self.dispatch_appended())?;
-                count += selection.count_queued(self.job_source()?, groups, !only_counts, false)?;
+                count += selection.count_queued(
+                    self.job_source()?,
+                    groups,
+                    effect == Effect::Apply,
+                    false,
+                )?;
                 self.save_change()?;
             }
             (JobSet::Retrying | JobSet::Scheduled, Change::Retry) => {
@@ -270,7 +284,12 @@ impl Engine {
                     is_of_topic
                         && key.is_none_or(|key| failed().is_some_and(|it| it.record().has_key(key)))
                 };
-                count += groups.count_backoffs(group, is_meant, writer.clock.now(), !only_counts);
+                count += groups.count_backoffs(
+                    group,
+                    is_meant,
+                    writer.clock.now(),
+                    effect == Effect::Apply,
+                );
             }
             _ => {}
         }
@@ -291,17 +310,18 @@ impl Engine {
     pub(super) fn delete_dispatched(
         &self,
         mut ready: Selection<'_>,
-        only_counts: bool,
+        effect: Effect,
     ) -> Result<u64> {
         let groups = self.all_groups()?;
         let paused = self.cleaner.pause_moves();
         ready.before = ready.before.min(self.dispatching()?.dispatcher.dispatched().get());
-        if !only_counts {
+        if effect == Effect::Apply {
             self.remember_deletion(ready)?;
         }
-        let count = ready.count_queued(self.job_source()?, groups, !only_counts, false)?;
+        let count =
+            ready.count_queued(self.job_source()?, groups, effect == Effect::Apply, false)?;
         drop(paused);
-        if !only_counts {
+        if effect == Effect::Apply {
             self.cleaner.remove_expired()?;
         }
         Ok(count)

@@ -12,6 +12,7 @@ use crate::backend::Consuming;
 use crate::collections::OrderedMap;
 use crate::delivery::group::backlog::Selection;
 use crate::delivery::group::rules::record::{queue_offsets, was_there};
+use crate::job_types::jobs::Effect;
 use crate::job_types::jobs::JobState;
 use crate::jobs::{Identity, JobProperties, RecordState, Revocation};
 use crate::runtime::error::Result;
@@ -29,24 +30,20 @@ struct Waiting {
 }
 
 impl Engine {
-    /// Deletes the selected jobs, and returns their number. With `only_counts`, changes nothing.
-    pub(super) fn delete_without_group(
-        &self,
-        ready: Selection<'_>,
-        only_counts: bool,
-    ) -> Result<u64> {
+    /// Deletes the selected jobs, and returns their number.
+    pub(super) fn delete_without_group(&self, ready: Selection<'_>, effect: Effect) -> Result<u64> {
         check_is_not_of_store(ready.topic)?;
         let end = self.commit_appends();
-        let count = match self.purge_if_all(ready, only_counts)? {
+        let count = match self.purge_if_all(ready, effect)? {
             Some(count) => count,
-            None => self.revoke_each(ready, only_counts)?,
+            None => self.revoke_each(ready, effect)?,
         };
         self.publish_changes(end).map(|()| count)
     }
 
     /// Purges the topic if it has nothing but the selected jobs. That takes one record for any
     /// number of jobs, so it works on a disk that they have filled.
-    fn purge_if_all(&self, ready: Selection<'_>, only_counts: bool) -> Result<Option<u64>> {
+    fn purge_if_all(&self, ready: Selection<'_>, effect: Effect) -> Result<Option<u64>> {
         let topic = ready.topic;
         let writer = &self.writer;
         let offsets = &self.all_groups()?.offsets;
@@ -62,7 +59,7 @@ impl Engine {
         if ready.has_later_jobs(self.job_source()?)? {
             return Ok(None);
         }
-        if only_counts {
+        if effect == Effect::OnlyCount {
             return Ok(Some(count));
         }
         writer.with_job_table_and_time(|table, now_ms| {
@@ -78,7 +75,7 @@ impl Engine {
         })
     }
 
-    fn revoke_each(&self, ready: Selection<'_>, only_counts: bool) -> Result<u64> {
+    fn revoke_each(&self, ready: Selection<'_>, effect: Effect) -> Result<u64> {
         let groups = &**self.all_groups()?;
         let _paused = self.cleaner.pause_moves();
         let mut found = Vec::new();
@@ -99,7 +96,7 @@ impl Engine {
         for job in &found {
             queues.entry(job.queue_id).or_default().insert(job.offsets.clone());
         }
-        if !only_counts {
+        if effect == Effect::Apply {
             found.chunks(JOBS_PER_RECORD).try_for_each(|it| self.revoke_some(ready.topic, it))?;
             for (queue_id, offsets) in &queues {
                 groups.offsets.end_wait(None, ready.topic, *queue_id, offsets);

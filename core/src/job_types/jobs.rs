@@ -193,6 +193,14 @@ pub enum JobChange {
     Cancel,
 }
 
+/// Whether a call on many jobs changes them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Apply,
+    /// The call changes nothing, and returns how many jobs it would change.
+    OnlyCount,
+}
+
 /// Why one attempt of a job has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]

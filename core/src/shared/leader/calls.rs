@@ -11,8 +11,9 @@
 
 use cairnlog_log::RemovedFiles;
 
+use super::job_calls::DelayedOffsets;
 use super::members::{Found, Joined, Joining, MemberEpoch, Polling};
-use super::service::{DelayedOffsets, Service};
+use super::service::Service;
 use crate::backend::{
     Appending, Consuming, Controlling, Listing, Maintaining, OutboxRow, Positions, Relayed,
     Relaying, ResultLookup, Steering, Transacting,
@@ -111,16 +112,16 @@ macro_rules! calls {
 }
 
 calls! {
-    repeated 10 service.positions() -> Positions;
-    repeated 11 service.flush() -> Positions;
-    repeated 12 service.dispatch(appended: u64) -> (Positions, bool);
-    repeated 13 service.wait_dispatched(end: PhysicalOffset, wait_ms: u64) -> bool;
-    repeated 14 service.dispatch_error() -> Option<Error>;
-    repeated 15 service.stats() -> StoreStats;
-    repeated 16 service.next_queue_offset(topic: &str, queue_id: i32) -> QueueOffset;
+    repeated 10 log.positions() -> Positions;
+    repeated 11 log.flush() -> Positions;
+    repeated 12 log.dispatch(appended: u64) -> (Positions, bool);
+    repeated 13 log.wait_dispatched(end: PhysicalOffset, wait_ms: u64) -> bool;
+    repeated 14 log.dispatch_error() -> Option<Error>;
+    repeated 15 log.stats() -> StoreStats;
+    repeated 16 log.next_queue_offset(topic: &str, queue_id: i32) -> QueueOffset;
     repeated 17 engine.create_topic(topic: &str, queue_count: u32) -> ();
     repeated 18 without_offers.create_priority_topic(topic: &str, priorities: u32) -> ();
-    repeated 19 service.blocked_at(topic: &str, queue_id: i32, offset: u64) -> Option<Error>;
+    repeated 19 log.blocked_at(topic: &str, queue_id: i32, offset: u64) -> Option<Error>;
 
     repeated 20 engine.groups() -> Vec<String>;
     repeated 21 without_offers.group_progress(group: &str) -> Vec<GroupProgress>;
@@ -133,7 +134,7 @@ calls! {
     repeated 26 engine.has_dead_letter(group: &str, id: &str) -> bool;
     looked_up 27 without_offers.change_dead_letters(group: &str, id: Option<&str>, change: Change,
         began: u64) -> u64;
-    repeated 28 service.has_group(group: &str) -> bool;
+    repeated 28 jobs.has_group(group: &str) -> bool;
     looked_up 29 engine.delete_group(group: &str) -> bool;
 
     repeated 30 members.join(member: MemberEpoch, joining: Joining) -> Option<Joined>;
@@ -164,13 +165,13 @@ calls! {
     repeated 54 engine.take_answer(half: PhysicalOffset, times: u32,
         answer: Option<TransactionAnswer>) -> ();
 
-    repeated 60 service.min_offset() -> PhysicalOffset;
+    repeated 60 log.min_offset() -> PhysicalOffset;
     looked_up 61 engine.remove_expired() -> RemovedFiles;
     looked_up 62 engine.remove_consumed() -> RemovedFiles;
     looked_up 63 without_offers.remove_before(offset: PhysicalOffset) -> RemovedFiles;
 
     repeated 70 settled.backlogs(group: Option<&str>, topic: Option<&str>) -> Vec<GroupBacklog>;
-    repeated 71 service.delays(topic: Option<&str>, key: Option<&str>, limit: u64)
+    repeated 71 jobs.delays(topic: Option<&str>, key: Option<&str>, limit: u64)
         -> DelayedOffsets;
     repeated 72 settled.locate_jobs(jobs: JobQuery<'_>, cursor: Option<&str>, limit: u32)
         -> LocatedPage;
@@ -181,29 +182,29 @@ calls! {
     repeated 77 engine.must_stop(record: PhysicalOffset, job: u64) -> bool;
     repeated 78 engine.is_revoked(record: PhysicalOffset, job: u64) -> bool;
     repeated 79 engine.result_of(group: &str, id: &str) -> ResultLookup;
-    repeated 80 service.endings(count: u64, wait_ms: u64) -> (u64, Vec<u64>);
+    repeated 80 jobs.endings(count: u64, wait_ms: u64) -> (u64, Vec<u64>);
 
-    looked_up 90 service.every(schedule: &str, key: &str, message: MessageBytes) -> AppendResult;
-    looked_up 91 service.cancel(sender: Sender, topic: &str, key: &str, also_ready: bool,
+    looked_up 90 jobs.every(schedule: &str, key: &str, message: MessageBytes) -> AppendResult;
+    looked_up 91 jobs.cancel(sender: Sender, topic: &str, key: &str, also_ready: bool,
         began: u64) -> u64;
-    looked_up 92 service.cancel_job(sender: Sender, id: &str) -> u64;
-    looked_up 93 service.purge(topic: &str, began: Option<u64>) -> ();
+    looked_up 92 jobs.cancel_job(sender: Sender, id: &str) -> u64;
+    looked_up 93 jobs.purge(topic: &str, began: Option<u64>) -> ();
     repeated 94 engine.has_topic(topic: &str) -> bool;
     looked_up 95 settled.delete(topic: &str, began: Option<u64>) -> bool;
 
     repeated 100 without_offers.pause(group: &str, topic: Option<&str>) -> ();
     repeated 101 engine.resume(group: &str, topic: Option<&str>) -> ();
-    looked_up 102 service.run_now(sender: Sender, group: &str, id: &str) -> bool;
-    looked_up 103 service.run_series_now(sender: Sender, topic: &str, key: &str) -> bool;
-    looked_up 104 service.skip_run(sender: Sender, id: &str) -> bool;
-    looked_up 105 service.change_jobs(jobs: JobQuery<'_>, change: Change, began: u64) -> u64;
+    looked_up 102 jobs.run_now(sender: Sender, group: &str, id: &str) -> bool;
+    looked_up 103 jobs.run_series_now(sender: Sender, topic: &str, key: &str) -> bool;
+    looked_up 104 jobs.skip_run(sender: Sender, id: &str) -> bool;
+    looked_up 105 settled.change_jobs(jobs: JobQuery<'_>, change: Change, began: u64) -> u64;
     repeated 106 engine.consumes(group: &str, topic: &str) -> bool;
     looked_up 107 settled.unsubscribe(group: &str, topic: &str) -> bool;
     repeated 108 engine.has_filter(group: &str, topic: &str, filter: &str) -> bool;
     looked_up 109 settled.forget_filter(group: &str, topic: &str, filter: &str) -> bool;
-    repeated 110 service.count_changes(jobs: JobQuery<'_>, change: Change, began: u64) -> u64;
+    repeated 110 settled.count_changes(jobs: JobQuery<'_>, change: Change, began: u64) -> u64;
 
-    repeated 120 service.check_job(message: MessageBytes) -> i64;
+    repeated 120 jobs.check_job(message: MessageBytes) -> i64;
     repeated 121 engine.add_outbox() -> String;
     repeated 122 engine.has_outbox(outbox: &str) -> bool;
     repeated 123 engine.awaits_priorities(topic: &str) -> bool;
@@ -211,5 +212,5 @@ calls! {
     repeated 125 engine.append_rows(outbox: &str, mark: u64, rows: Vec<OutboxRow<'_>>) -> Relayed;
     repeated 126 engine.confirm_rows(outbox: &str, relayed: Relayed) -> ();
 
-    repeated 140 service.sync_for_tails() -> Positions;
+    repeated 140 log.sync_for_tails() -> Positions;
 }

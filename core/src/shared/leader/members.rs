@@ -37,7 +37,7 @@ use crate::types::status::Status;
 /// milliseconds, but the system may have stopped their process.
 const TIME_TO_JOIN: Duration = Duration::from_secs(5);
 /// How often a poll looks whether a consumer that it waits for has died.
-const LOOK_AGAIN: Duration = Duration::from_millis(10);
+const RECHECK: Duration = Duration::from_millis(10);
 
 /// A consumer, and its last attempt to join. Its receipts are good only for the member that this
 /// attempt has made.
@@ -164,7 +164,7 @@ impl ClientMembers {
             if deadline.is_some_and(|end| now >= end) || gives_up() || self.joins.is_closed() {
                 return false;
             }
-            let again = now + LOOK_AGAIN;
+            let again = now + RECHECK;
             self.joins.wait_past(joins, Some(deadline.map_or(again, |end| end.min(again))));
             joins = self.joins.get();
         }

@@ -41,7 +41,12 @@ impl Serve for Serving {
             }
             ATTACH if self.attached.is_none() => {
                 let ((session, process), (named, is_worker)) = fields.take()?;
-                frame.put(&service.configure(process, &named, is_worker));
+                frame.put(&service.configuration.configure(
+                    &service.engine,
+                    process,
+                    &named,
+                    is_worker,
+                ));
                 service.members().attach(session);
                 self.attached = Some(session);
             }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cairnlog_log::internals::check_format;
 
+use super::configuration::Configuration;
 use super::gathering::Gathering;
 use super::service::Service;
 use super::serving::Serving;
@@ -74,7 +75,8 @@ impl Leader {
             NotLeading::Failed
         })?;
         let stored = store_named(&engine, own, stored);
-        let service = Arc::new(Service::new(engine, Arc::clone(own), stored, session, keepalive));
+        let configuration = Configuration::new(Arc::clone(own), stored, Arc::clone(&keepalive));
+        let service = Arc::new(Service::new(engine, configuration, session, keepalive));
         let gathering = Gathering::new(&service);
         let served = Arc::clone(&service);
         let server = Server::new(gathering, move || Box::new(Serving::new(&served)));

@@ -118,7 +118,7 @@ impl Run {
         engine.purge(topic, Some(began))?;
         engine.cancel_waiting(Cancellation { topic, key: "later", sender: None, before: began })?;
         for (set, change) in [(Set::Ready, Change::Delete), (Set::Scheduled, Change::Retry)] {
-            engine.change_selected(JobQuery::new(name, topic, set), change, false, began)?;
+            engine.change_jobs(JobQuery::new(name, topic, set), change, began)?;
         }
         let after = view(&copy)?;
         ensure!(before == after, "a call changes later jobs", "{before}\n{after}");
