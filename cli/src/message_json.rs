@@ -235,7 +235,7 @@ pub(crate) fn push_host(line: &mut Vec<u8>, address: SocketAddr) {
 
 #[cfg(test)]
 mod tests {
-    use cairnlog::CopiedRecord;
+    use cairnlog::bindings::CopiedRecord;
     use serde_json::json;
 
     use super::*;

@@ -151,7 +151,7 @@ pub(crate) fn wait_dispatched(store: &Store) -> Result<(), Failure> {
 const STORE_FILES: [&str; 3] = ["checkpoint", "abort", "lock"];
 
 /// How often to list a log whose files do not fit together.
-const LOOKS: u32 = 5;
+const ATTEMPTS: u32 = 5;
 /// The pause before each further attempt.
 const PAUSE: Duration = Duration::from_millis(5);
 
@@ -162,7 +162,7 @@ pub(crate) fn reader(store: &Path, options: &StoreOptions) -> cairnlog::Result<L
     let mut looks = 1;
     loop {
         match LogReader::open_with(store, &options) {
-            Err(error) if is_damage(error.status()) && looks < LOOKS => {
+            Err(error) if is_damage(error.status()) && looks < ATTEMPTS => {
                 looks += 1;
                 thread::sleep(PAUSE);
             }

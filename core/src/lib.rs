@@ -91,6 +91,8 @@
 
 mod backend;
 mod backup;
+#[doc(hidden)]
+pub mod bindings;
 #[cfg_attr(not(feature = "cluster"), path = "cluster/absent.rs")]
 mod cluster;
 mod delivery;
@@ -118,33 +120,20 @@ mod writer;
 // The tools that both crates share, which the modules above name like their own.
 use cairnlog_log::{collections, files, filter, options, runtime, sys, types};
 
+pub use backup::{BackupReport, backup, backup_with_progress};
+pub use cairnlog_log::internals::{Entries, LogEntry};
 pub use cairnlog_log::{
     ANY_QUEUE, AppendFuture, Batch, Completion, CompletionSink, FollowerInfo, MessageView,
     OnDamage, Pending, RecoveryReport, RemovedFiles, Scan, ScanOptions, StoreCheckpoint,
 };
-#[doc(hidden)]
-pub use cairnlog_log::{BorrowedMessage, Filled, FirstMessage, SavePosition, Sink, Stretch};
-
-pub use backup::{BackupReport, backup, backup_with_progress};
-pub use cairnlog_log::internals::{Entries, LogEntry};
-#[doc(hidden)]
-pub use cairnlog_log::{BatchEncoder, Buffer, Input, add_batch_item, note_place};
 pub use cairnlog_log::{encode_batch, encode_batch_item};
-#[doc(hidden)]
-pub use delivery::delay::check_local_time_zone;
 pub use delivery::delay::{DelayQuery, DelayedMessage, DelayedMessages, Schedule};
-#[doc(hidden)]
-pub use delivery::group::backlog::{FilterBacklog, GroupFilter, is_of_program};
 pub use delivery::group::{
     ConsumeMode, ConsumeOrder, ConsumeStatus, Consumer, ConsumerOptions, ConsumerWait, Delivery,
     GroupProgress, JobInfo, JobPage, ListenerState, MessageListener, Polled, PushConsumer,
     PushOptions, Rate, StartFrom,
 };
-#[doc(hidden)]
-pub use delivery::group::{LONG_JOB, ListenerLoop, OverdueCall, errors_of};
-pub use delivery::read::{
-    AsyncTail, LostQueueWait, QueueBatch, ReadRequest, Tail, TailRules, TimeBoundary, WaitFuture,
-};
+pub use delivery::read::{AsyncTail, QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture};
 pub use delivery::transaction::{
     Transaction, TransactionAnswer, TransactionCheck, TransactionChecker,
 };
@@ -154,52 +143,26 @@ pub use files::codec::properties::{
     PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_RESULT,
     PROPERTY_TAGS, PROPERTY_TRANSACTION_CHECK_TIMES, PROPERTY_UNIQUE_KEY, PROPERTY_WAIT,
 };
-#[doc(hidden)]
-pub use files::codec::{CopiedRecord, content_of, properties::table::is_changed_by_delivery};
 pub use files::codec::{PropertyIter, QueueKind, RecordView};
-#[doc(hidden)]
-pub use files::mapped::Place;
 pub use files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 pub use filter::Filter;
-#[doc(hidden)]
-pub use job_types::handover::Difference;
-#[doc(hidden)]
-pub use job_types::jobs::JobOutcome;
 pub use job_types::jobs::{
     Backlog, GroupBacklog, JobError, JobSet, JobState, SeriesInfo, WorkerInfo,
 };
-#[doc(hidden)]
-pub use job_types::jobs::{JobChange, JobQuery};
 pub use job_types::metrics::OutboxMetrics;
 pub use log_reader::{LogFile, LogReader};
-#[doc(hidden)]
-pub use opening::Condition;
 pub use options::{
     AppendLockKind, DamagePolicy, FlushMode, Preset, RetentionRule, Role, Secret, StoreOptions,
     WhenFull,
 };
-#[doc(hidden)]
-pub use options::{OptionInfo, PropertiesFile, parse_duration};
-pub use outbox::{Dialect, Outbox, Relay, RelayStop, Row, SqlValue, Statement};
-#[doc(hidden)]
-pub use protocol::remoting::{attach_slave, broker_settings};
-#[doc(hidden)]
-pub use readable::{LogSnapshot, job_report::JobReport};
+pub use outbox::{Dialect, Outbox, Relay, Row, SqlValue, Statement};
 pub use readable::{ReadableStore, StoreReader};
-#[doc(hidden)]
-pub use replication::{BrokerSettings, HiddenProgress};
 pub use replication::{ReplicationPeer, ReplicationStatus};
 pub use runtime::error::{Error, Result};
-#[doc(hidden)]
-pub use runtime::metrics::JobsInMinute;
 pub use runtime::metrics::{Histogram, Metrics};
 pub use runtime::progress::RecoveryProgress;
 pub use state::{ConsumerOffsets, DelayOffsets, TopicConfig, Topics};
-#[doc(hidden)]
-pub use store::{Following, MessageCheck, StoreHandle};
 pub use store::{PolledResult, QueueAppender, ResultWait, Store};
-#[doc(hidden)]
-pub use sys::{Event, Origin, path_from_bytes};
 pub use types::message::{Compression, Due, EncodedBatch, KeyRule, Message};
 pub use types::offset::{AppendResult, PhysicalOffset, QueueOffset, decode_offset_message_id};
 pub use types::stats::{APPEND_LATENCY_BOUNDS_MS, StoreStats, TopicStats};

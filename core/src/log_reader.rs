@@ -126,7 +126,7 @@ impl LogReader {
             })
             .collect();
         let boot_id = boot_id();
-        let before = LastShutdown::look(&OsDisk, store_path, &known, found.is_empty(), boot_id)?;
+        let before = LastShutdown::examine(&OsDisk, store_path, &known, found.is_empty(), boot_id)?;
         let options = options.clone();
         let store_path = store_path.to_path_buf();
         let clock = Arc::new(SystemClock);

@@ -54,5 +54,5 @@ pub(crate) fn path_of(bytes: &[u8]) -> Result<PathBuf> {
     if bytes.is_empty() || bytes.contains(&0) {
         return Err(invalid("path is empty or contains a zero byte"));
     }
-    Ok(engine::path_from_bytes(bytes))
+    Ok(engine::bindings::path_from_bytes(bytes))
 }

@@ -1,9 +1,7 @@
 //! Encodes a batch as a client does, one item after the other.
 
-use engine::{
-    ANY_QUEUE, BatchEncoder, Buffer, Input, Message, Result, add_batch_item, encode_batch_item,
-    note_place,
-};
+use engine::bindings::{BatchEncoder, Buffer, Input, add_batch_item, note_place};
+use engine::{ANY_QUEUE, Message, Result, encode_batch_item};
 
 use crate::boundary;
 use crate::error::cairn_error;

@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use engine::{Error, Following, MessageView, Origin, PhysicalOffset, Result, Status, StoreHandle};
+use engine::bindings::{AnyTail, Origin, StoreHandle};
+use engine::{Error, MessageView, PhysicalOffset, Result, Status};
 
 use crate::arguments::{invalid, null_argument, physical_offset, queue_offset, wait_limit};
 use crate::boundary;
@@ -30,7 +31,7 @@ pub struct cairn_cursor {
     store: Weak<StoreHandle>,
     fence: Fence,
     origin: Origin,
-    following: Following,
+    following: AnyTail,
     /// The messages of the last call. They keep the files to which the caller has pointers.
     messages: Vec<MessageView>,
     /// Messages that were read, but not returned, because a compressed body has ended the call.
@@ -81,7 +82,7 @@ impl From<&MessageView> for cairn_cursor_message {
 }
 
 impl cairn_cursor {
-    fn new(store: &cairn_store, following: Following) -> Self {
+    fn new(store: &cairn_store, following: AnyTail) -> Self {
         Self {
             store: Arc::downgrade(&store.opened),
             fence: store.fence.clone(),
@@ -110,7 +111,7 @@ impl cairn_cursor {
         let _inside = self.fence.enter();
         self.check()?;
         match &self.following {
-            Following::Topic(scan) => {
+            AnyTail::Topic(scan) => {
                 let end = self.held_back.front().map_or(scan.offset(), |it| it.physical_offset());
                 match offset {
                     Some(offset) if offset > end && scan.held_name().is_some() => {
@@ -121,7 +122,7 @@ impl cairn_cursor {
                 }
             }
             #[cfg(not(cairnlog_lite))]
-            Following::Queue(_) => Err(engine::Scan::refusal_to_commit()),
+            AnyTail::Queue(_) => Err(engine::Scan::refusal_to_commit()),
         }
     }
 
@@ -185,8 +186,8 @@ impl cairn_cursor {
         match (self.held_back.front(), &self.following) {
             (None, following) => following.offset(),
             #[cfg(not(cairnlog_lite))]
-            (Some(next), Following::Queue(tail)) => tail.offset_of(next).to_i64(),
-            (Some(next), Following::Topic(scan)) => scan.offset_before(next).to_i64(),
+            (Some(next), AnyTail::Queue(tail)) => tail.offset_of(next).to_i64(),
+            (Some(next), AnyTail::Topic(scan)) => scan.offset_before(next).to_i64(),
         }
     }
 }
@@ -211,7 +212,7 @@ pub unsafe extern "C" fn cairn_cursor_open(
         let from = physical_offset(from_offset, "from_offset")?;
         let _inside = store.fence.enter();
         let scan = store.opened.scan_from(from)?;
-        out_cursor.give(cairn_cursor::new(store, Following::Topic(scan)));
+        out_cursor.give(cairn_cursor::new(store, AnyTail::Topic(scan)));
         Ok(())
     })
 }
@@ -233,7 +234,7 @@ pub unsafe extern "C" fn cairn_cursor_open_with(
         let _inside = store.fence.enter();
         // SAFETY: the caller gives the same guarantee.
         let scan = unsafe { open_scan(store, options, true) }?;
-        out_cursor.give(cairn_cursor::new(store, Following::Topic(scan)));
+        out_cursor.give(cairn_cursor::new(store, AnyTail::Topic(scan)));
         Ok(())
     })
 }
@@ -285,7 +286,7 @@ pub unsafe extern "C" fn cairn_cursor_open_queue(
         let filter = cairn_filter::engine_filter(optional!(filter));
         let _inside = store.fence.enter();
         let tail = store.opened.tail(topic, queue_id, from, filter)?;
-        out_cursor.give(cairn_cursor::new(store, Following::Queue(tail)));
+        out_cursor.give(cairn_cursor::new(store, AnyTail::Queue(tail)));
         Ok(())
     })
 }
@@ -339,11 +340,11 @@ pub unsafe extern "C" fn cairn_cursor_next(
             }
             #[cfg(not(cairnlog_lite))]
             let fields = match &cursor.following {
-                Following::Queue(tail) => cairn_cursor_message {
+                AnyTail::Queue(tail) => cairn_cursor_message {
                     queue_offset: tail.offset_of(message).to_i64(),
                     ..fields
                 },
-                Following::Topic(_) => fields,
+                AnyTail::Topic(_) => fields,
             };
             // SAFETY: the caller guarantees that the array has room for `max_messages` elements.
             unsafe { out_messages.wrapping_add(index).write(fields) };

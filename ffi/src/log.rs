@@ -2,13 +2,10 @@
 
 use std::cell::Cell;
 use std::ffi::c_void;
-use std::fmt::{self, Write};
 use std::sync::{Once, PoisonError, RwLock};
 
-use tracing::field::{Field, Visit};
-use tracing::span::{Attributes, Id, Record};
-use tracing::subscriber::Interest;
-use tracing::{Event, Level, Metadata, Subscriber};
+use engine::bindings::{Diagnostic, DiagnosticSubscriber};
+use tracing::{Level, Metadata};
 
 use crate::arguments::invalid;
 use crate::sanitizer::{self, Order};
@@ -57,6 +54,7 @@ unsafe impl Send for Destination {}
 // SAFETY: the same holds for several threads at once.
 unsafe impl Sync for Destination {}
 
+static SUBSCRIBE: Once = Once::new();
 static DESTINATION: RwLock<Option<Destination>> = RwLock::new(None);
 
 thread_local! {
@@ -86,7 +84,7 @@ pub unsafe extern "C" fn cairn_set_log_callback(
         if INSIDE.get() {
             return Err(invalid("a log callback cannot replace itself"));
         }
-        install();
+        SUBSCRIBE.call_once(|| DiagnosticSubscriber::new(is_wanted, call_back).install());
         sanitizer::prepare();
         Order::Callback(user_data).release();
         let destination = callback.map(|function| Destination { function, user_data, max_level });
@@ -94,16 +92,6 @@ pub unsafe extern "C" fn cairn_set_log_callback(
         Order::CallbacksEnded.acquire();
         Ok(())
     })
-}
-
-/// Makes [`Forwarder`] receive the events of this library. Other Rust code in the process has its
-/// own copy of `tracing`, so its events do not come here.
-fn install() {
-    static ONCE: Once = Once::new();
-    ONCE.call_once(|| {
-        // This fails only if there is a receiver already. Nothing else in this library sets one.
-        let _ = tracing::subscriber::set_global_default(Forwarder);
-    });
 }
 
 fn number(level: Level) -> i32 {
@@ -117,80 +105,27 @@ fn number(level: Level) -> i32 {
     level as i32
 }
 
-/// Receives the engine's events.
-struct Forwarder;
-
-impl Subscriber for Forwarder {
-    fn register_callsite(&self, _metadata: &'static Metadata<'static>) -> Interest {
-        // The caller can change the level at any time, so each event must ask again.
-        Interest::sometimes()
+fn is_wanted(event: &Metadata<'_>) -> bool {
+    if INSIDE.get() {
+        return false;
     }
-
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        if INSIDE.get() {
-            return false;
-        }
-        let destination = DESTINATION.read().unwrap_or_else(PoisonError::into_inner);
-        destination.is_some_and(|to| number(*metadata.level()) <= to.max_level)
-    }
-
-    fn event(&self, event: &Event<'_>) {
-        if INSIDE.get() {
-            return;
-        }
-        let level = number(*event.metadata().level());
-        let mut text = EventText::default();
-        event.record(&mut text);
-        let message = text.finish();
-        let destination = DESTINATION.read().unwrap_or_else(PoisonError::into_inner);
-        let Some(to) = destination.filter(|to| level <= to.max_level) else {
-            return;
-        };
-        let target = cairn_str::of(event.metadata().target().as_bytes());
-        let message = cairn_str::of(message.as_bytes());
-        INSIDE.set(true);
-        // SAFETY: the caller of `cairn_set_log_callback` guaranteed that the function may be called
-        // like this. This thread holds the lock, so the function has not been replaced.
-        let call = || unsafe { (to.function)(level, target, message, to.user_data) };
-        sanitizer::call_back(to.user_data, call);
-        INSIDE.set(false);
-    }
-
-    fn new_span(&self, _attributes: &Attributes<'_>) -> Id {
-        // Spans are not passed on, so all can have the same id.
-        Id::from_u64(1)
-    }
-
-    fn record(&self, _span: &Id, _values: &Record<'_>) {}
-
-    fn record_follows_from(&self, _span: &Id, _follows: &Id) {}
-
-    fn enter(&self, _span: &Id) {}
-
-    fn exit(&self, _span: &Id) {}
+    let destination = DESTINATION.read().unwrap_or_else(PoisonError::into_inner);
+    destination.is_some_and(|to| number(*event.level()) <= to.max_level)
 }
 
-/// An event as one line: the message, then the fields as `name=value`.
-#[derive(Default)]
-struct EventText {
-    message: String,
-    fields: String,
-}
-
-impl EventText {
-    fn finish(mut self) -> String {
-        self.message.push_str(&self.fields);
-        self.message
-    }
-}
-
-impl Visit for EventText {
-    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        // Writing to a String cannot fail.
-        let _ = if field.name() == "message" {
-            write!(self.message, "{value:?}")
-        } else {
-            write!(self.fields, " {}={value:?}", field.name())
-        };
-    }
+fn call_back(diagnostic: Diagnostic) {
+    let level = number(diagnostic.level);
+    let message = diagnostic.to_string();
+    let destination = DESTINATION.read().unwrap_or_else(PoisonError::into_inner);
+    let Some(to) = destination.filter(|to| level <= to.max_level) else {
+        return;
+    };
+    let target = cairn_str::of(diagnostic.target.as_bytes());
+    let message = cairn_str::of(message.as_bytes());
+    INSIDE.set(true);
+    // SAFETY: the caller of `cairn_set_log_callback` guaranteed that the function may be called
+    // like this. This thread holds the lock, so the function has not been replaced.
+    let call = || unsafe { (to.function)(level, target, message, to.user_data) };
+    sanitizer::call_back(to.user_data, call);
+    INSIDE.set(false);
 }

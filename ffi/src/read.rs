@@ -4,9 +4,9 @@ use std::ffi::c_char;
 use std::sync::Arc;
 use std::time::Instant;
 
+use engine::bindings::StoreHandle;
 use engine::{
     Batch, MessageView, PROPERTY_KEYS, PROPERTY_TAGS, PhysicalOffset, PropertyIter, Result,
-    StoreHandle,
 };
 #[cfg(not(cairnlog_lite))]
 use engine::{Consumer, Delivery};

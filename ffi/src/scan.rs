@@ -3,7 +3,8 @@
 use std::ffi::c_void;
 use std::time::Duration;
 
-use engine::{Error, FirstMessage, Result, Scan, ScanOptions, Sink, Status};
+use engine::bindings::{FirstMessage, ReadInto};
+use engine::{Error, Result, Scan, ScanOptions, Status};
 
 use crate::arguments::{null_argument, physical_offset, wait_limit};
 use crate::error::cairn_error;
@@ -128,7 +129,7 @@ impl Callbacks {
         loop {
             let reported = scan.skipped().len();
             let limit = if waits { timeout } else { Duration::ZERO };
-            let sink = Sink::Views { views: &mut messages, max: MAX_MESSAGES };
+            let sink = ReadInto::Views { views: &mut messages, max: MAX_MESSAGES };
             let read = scan.read_ahead(FirstMessage::Wait(limit), window_bytes, sink);
             window_bytes = MAX_WINDOW_BYTES.min(2 * window_bytes);
             if let Some(skipped) = self.skipped {

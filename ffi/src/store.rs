@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use engine::{Result, Store, StoreHandle, StoreOptions};
+use engine::bindings::StoreHandle;
+use engine::{Result, Store, StoreOptions};
 
 use crate::arguments::{path_of, physical_offset, wait_limit};
 use crate::boundary;

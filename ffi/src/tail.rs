@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use engine::{Error, Following, Result, Status, StoreHandle};
+use engine::bindings::{AnyTail, StoreHandle};
+use engine::{Error, Result, Status};
 
 use crate::arguments::{invalid, physical_offset, queue_offset, wait_limit};
 use crate::boundary;
@@ -32,7 +33,7 @@ pub struct cairn_tail {
 
 struct Slot {
     /// `None` while a thread uses the tail.
-    tail: Option<Following>,
+    tail: Option<AnyTail>,
     /// The threads that wait for it. A notification is a system call, also if there are none.
     waiting: usize,
 }
@@ -40,7 +41,7 @@ struct Slot {
 /// The right of one thread to use a tail. It ends when this is dropped.
 struct TailGuard<'a> {
     owner: &'a cairn_tail,
-    tail: Option<Following>,
+    tail: Option<AnyTail>,
 }
 
 impl Drop for TailGuard<'_> {
@@ -57,7 +58,7 @@ impl Drop for TailGuard<'_> {
 }
 
 impl cairn_tail {
-    fn new(store: &cairn_store, queue: Option<(String, i32)>, tail: Following) -> Self {
+    fn new(store: &cairn_store, queue: Option<(String, i32)>, tail: AnyTail) -> Self {
         Self {
             store: Arc::downgrade(&store.opened),
             fence: store.fence.clone(),
@@ -110,7 +111,7 @@ impl cairn_tail {
             // mean damage, so report the close.
             taken.or_else(|error| self.range().and(Err(error)))?;
         }
-        let position = guard.tail.as_ref().map(Following::offset);
+        let position = guard.tail.as_ref().map(AnyTail::offset);
         drop(guard);
         let found = !messages.is_empty();
         // Messages that were there before the call need no second look, which is slow in a reader.
@@ -157,7 +158,7 @@ pub unsafe extern "C" fn cairn_tail_open(
         let from = queue_offset(from_offset, "from_offset")?;
         let filter = cairn_filter::engine_filter(optional!(filter));
         let _inside = store.fence.enter();
-        let tail = Following::Queue(store.opened.tail(topic, queue_id, from, filter)?);
+        let tail = AnyTail::Queue(store.opened.tail(topic, queue_id, from, filter)?);
         out_tail.give(cairn_tail::new(store, Some((topic.to_owned(), queue_id)), tail));
         Ok(())
     })

@@ -109,6 +109,6 @@ impl PendingAppends {
     /// Returns a wait for the sync. It does not know the time limit of the append.
     fn synced(&self) -> Wait {
         let pending = Arc::clone(&self.pending);
-        Wait::to_look(poll_fn(move |context| Pin::new(&mut *lock(&pending)).poll(context)))
+        Wait::ignoring_result(poll_fn(move |context| Pin::new(&mut *lock(&pending)).poll(context)))
     }
 }

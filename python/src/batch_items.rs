@@ -1,6 +1,7 @@
 //! Encodes the items of a batch without a store.
 
-use cairnlog::{ANY_QUEUE, BatchEncoder, Input};
+use cairnlog::ANY_QUEUE;
+use cairnlog::bindings::{BatchEncoder, Input};
 use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;

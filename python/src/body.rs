@@ -1,6 +1,7 @@
 //! The bytes that an argument gives as a body. `cairnlog._bodies` has the rules for the rare kinds.
 
-use cairnlog::{Input, Store};
+use cairnlog::Store;
+use cairnlog::bindings::Input;
 use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;

@@ -2,7 +2,8 @@
 
 use std::ops::Range;
 
-use cairnlog::{Input, Store, StoreOptions};
+use cairnlog::bindings::Input;
+use cairnlog::{Store, StoreOptions};
 use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{

@@ -4,10 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use cairnlog::{
-    ConsumeMode, ConsumerOptions, Error, Input, ListenerLoop, OptionInfo, Origin, Polled,
-    PushOptions, StartFrom, Status,
-};
+use cairnlog::bindings::{Input, ListenerLoop, OptionInfo, Origin};
+use cairnlog::{ConsumeMode, ConsumerOptions, Error, Polled, PushOptions, StartFrom, Status};
 use pyo3::exceptions::{PyBaseException, PyTypeError};
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedStr;
@@ -455,7 +453,7 @@ impl Consumer {
             }
             Polled::Nothing(wait) => {
                 let due = wait.due().map(|due| due.saturating_duration_since(Instant::now()));
-                (Vec::new(), Some(Wait::to_look(wait)), due.map(|due| due.as_secs_f64()))
+                (Vec::new(), Some(Wait::ignoring_result(wait)), due.map(|due| due.as_secs_f64()))
             }
         })
     }

@@ -6,17 +6,15 @@
 //! counted.
 
 use std::collections::VecDeque;
-use std::fmt::{self, Write as _};
 use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, Once, PoisonError};
 use std::time::Duration;
 
+use cairnlog::bindings::{CRASHING_JOB, Diagnostic, DiagnosticSubscriber};
 use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
-use tracing::field::{Field, Visit};
-use tracing::span::{Attributes, Id, Record};
-use tracing::{Event, Level, Metadata, Subscriber};
+use tracing::{Level, Metadata};
 
 use crate::threads::begin_logging;
 
@@ -37,7 +35,7 @@ struct Queue {
 
 static QUEUE: Mutex<Queue> = Mutex::new(Queue { lines: VecDeque::new(), stopped: false });
 static ARRIVED: Condvar = Condvar::new();
-/// Whether such a warning is not logged yet. It changes only while the queue is locked.
+/// Whether a warning [`CRASHING_JOB`] is not logged yet. It changes only while the queue is locked.
 static OWES_WARNING: AtomicBool = AtomicBool::new(false);
 static LOGGED: Condvar = Condvar::new();
 static DROPPED: AtomicU64 = AtomicU64::new(0);
@@ -58,42 +56,19 @@ fn python_level(level: &Level) -> i32 {
     }
 }
 
-/// Puts the engine's events into the queue. Ignores spans.
-struct Forwarder;
-
-impl Subscriber for Forwarder {
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.is_event() && python_level(metadata.level()) >= LEVEL.load(Ordering::Relaxed)
-    }
-
-    fn register_callsite(&self, _: &'static Metadata<'static>) -> tracing::subscriber::Interest {
-        tracing::subscriber::Interest::sometimes()
-    }
-
-    fn new_span(&self, _: &Attributes<'_>) -> Id {
-        Id::from_u64(1)
-    }
-
-    fn record(&self, _: &Id, _: &Record<'_>) {}
-
-    fn record_follows_from(&self, _: &Id, _: &Id) {}
-
-    fn event(&self, event: &Event<'_>) {
-        let mut text = Text::default();
-        event.record(&mut text);
-        let metadata = event.metadata();
-        let is_of_crashes = metadata.fields().field("crashes").is_some();
-        push((python_level(metadata.level()), metadata.target(), text.finish()), is_of_crashes);
-    }
-
-    fn enter(&self, _: &Id) {}
-
-    fn exit(&self, _: &Id) {}
+fn is_wanted(event: &Metadata<'_>) -> bool {
+    python_level(event.level()) >= LEVEL.load(Ordering::Relaxed)
 }
 
-fn push(line: Line, is_of_crashes: bool) {
+/// Returns `message (name=value, name=value)`.
+fn text_of(Diagnostic { message, fields, .. }: &Diagnostic) -> String {
+    let fields: Vec<_> = fields.iter().map(|(name, value)| format!("{name}={value:?}")).collect();
+    if fields.is_empty() { message.clone() } else { format!("{message} ({})", fields.join(", ")) }
+}
+
+fn push(diagnostic: Diagnostic) {
+    let text = text_of(&diagnostic);
     if PRINTS.load(Ordering::Relaxed) {
-        let (_, _, text) = line;
         let _ = std::io::stderr().write_all(format!("cairnlog: {text}\n").as_bytes());
         return;
     }
@@ -102,8 +77,8 @@ fn push(line: Line, is_of_crashes: bool) {
         DROPPED.fetch_add(1, Ordering::Relaxed);
         return;
     }
-    queue.lines.push_back(line);
-    OWES_WARNING.fetch_or(is_of_crashes, Ordering::Relaxed);
+    queue.lines.push_back((python_level(&diagnostic.level), diagnostic.target, text));
+    OWES_WARNING.fetch_or(diagnostic.name == CRASHING_JOB, Ordering::Relaxed);
     drop(queue);
     ARRIVED.notify_one();
 }
@@ -120,51 +95,12 @@ pub(crate) fn wait_for_warning(py: Python<'_>) {
     }
 }
 
-/// An event as text: `message (name=value, name=value)`.
-#[derive(Default)]
-struct Text {
-    message: String,
-    fields: String,
-}
-
-impl Text {
-    fn finish(mut self) -> String {
-        if !self.fields.is_empty() {
-            let separator = if self.message.is_empty() { "" } else { " " };
-            let _ = write!(self.message, "{separator}({})", self.fields);
-        }
-        self.message
-    }
-}
-
-impl Visit for Text {
-    fn record_str(&mut self, field: &Field, value: &str) {
-        if field.name() == "message" {
-            self.message.push_str(value);
-        } else {
-            self.record_debug(field, &value);
-        }
-    }
-
-    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        let written = if field.name() == "message" {
-            write!(self.message, "{value:?}")
-        } else {
-            let separator = if self.fields.is_empty() { "" } else { ", " };
-            write!(self.fields, "{separator}{}={value:?}", field.name())
-        };
-        // If a value cannot be written, it is left out.
-        let _ = written;
-    }
-}
-
-/// Makes [`Forwarder`] receive the engine's events, and starts the thread of the package that logs
-/// the lines, if it does not run yet. The import does neither, because a process has only one
+/// Subscribes to the engine's events, and starts the thread of the package that logs the lines, if
+/// it does not run yet. The import does neither, because a process has only one
 /// subscriber, and the tool has its own.
 pub(crate) fn start(py: Python<'_>) -> PyResult<()> {
     static SUBSCRIBE: Once = Once::new();
-    // This fails only in a process that runs the tool.
-    SUBSCRIBE.call_once(|| drop(tracing::subscriber::set_global_default(Forwarder)));
+    SUBSCRIBE.call_once(|| DiagnosticSubscriber::new(is_wanted, push).install());
     py.import("cairnlog._diagnostics")?.call_method0("start").map(|_| ())
 }
 

@@ -14,7 +14,7 @@ use crate::results::ListenerState;
 /// Decides what the threads of a subscription do next. They have the numbers from 0 on.
 #[pyclass(frozen, module = "cairnlog._native")]
 pub(crate) struct ListenerLoop {
-    engine: Arc<cairnlog::ListenerLoop>,
+    engine: Arc<cairnlog::bindings::ListenerLoop>,
     consumer: Py<Consumer>,
 }
 

@@ -4,7 +4,8 @@
 use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
-use cairnlog::{ANY_QUEUE, Compression, Due, Error, Input, KeyRule, Status};
+use cairnlog::bindings::Input;
+use cairnlog::{ANY_QUEUE, Compression, Due, Error, KeyRule, Status};
 use pyo3::exceptions::PyTypeError;
 use pyo3::intern;
 use pyo3::prelude::*;

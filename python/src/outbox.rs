@@ -111,7 +111,7 @@ impl OutboxTable {
 
 /// The stop of a relay in the background.
 #[pyclass(frozen, module = "cairnlog._native")]
-pub(crate) struct RelayStop(cairnlog::RelayStop);
+pub(crate) struct RelayStop(cairnlog::bindings::RelayStop);
 
 #[pymethods]
 impl RelayStop {
@@ -119,13 +119,16 @@ impl RelayStop {
     fn new(store: &Store, sending: f64, syncing: f64) -> Self {
         let [sending, syncing] =
             [sending, syncing].map(|it| Duration::try_from_secs_f64(it).unwrap_or_default());
-        Self(cairnlog::RelayStop::new(store.engine().path(), sending, syncing))
+        Self(cairnlog::bindings::RelayStop::new(store.engine().path(), sending, syncing))
     }
 
     /// The usual seconds for `sending` and `syncing`.
     #[staticmethod]
     fn usual_seconds() -> (f64, f64) {
-        (cairnlog::RelayStop::SENDING.as_secs_f64(), cairnlog::RelayStop::SYNCING.as_secs_f64())
+        (
+            cairnlog::bindings::RelayStop::SENDING.as_secs_f64(),
+            cairnlog::bindings::RelayStop::SYNCING.as_secs_f64(),
+        )
     }
 
     /// Asks for a last pass. Returns the seconds to wait for it.

@@ -5,9 +5,8 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use cairnlog::{
-    BorrowedMessage, FirstMessage, OnDamage, PhysicalOffset, RecordView, SavePosition, Sink, Status,
-};
+use cairnlog::bindings::{BorrowedMessage, FirstMessage, ReadInto, SavePosition};
+use cairnlog::{OnDamage, PhysicalOffset, RecordView, Status};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyCapsule, PyList, PyRange, PyTuple};
 
@@ -31,9 +30,9 @@ const EXECUTOR_WINDOW_BYTES: usize = 64 << 10;
 const MAX_MESSAGES: usize = 512;
 const MAX_EXECUTOR_MESSAGES: usize = 8192;
 /// For so long, an event loop can take messages without a pause. The clock is read once for
-/// [`TAKEN_PER_LOOK`] messages.
+/// [`TAKEN_PER_CHECK`] messages.
 const TIME_SLICE: Duration = Duration::from_millis(2);
-const TAKEN_PER_LOOK: usize = 16;
+const TAKEN_PER_CHECK: usize = 16;
 /// The most bytes of contents in one list, unless it has only one.
 const LIST_BYTES: usize = 64 * 1024;
 
@@ -138,7 +137,7 @@ impl Position {
             fits
         };
         self.is_at_end = false;
-        self.scan.read_ahead(first, READ_AHEAD_BYTES, Sink::Function(&mut copy))?;
+        self.scan.read_ahead(first, READ_AHEAD_BYTES, ReadInto::Function(&mut copy))?;
         Ok(contents)
     }
 
@@ -171,7 +170,7 @@ impl Position {
                 *first_file.get_or_insert(file) != file && !message.record().is_unpacked();
             self.ahead.len() < most && !has_other_file
         };
-        let sink = Sink::Function(&mut keep);
+        let sink = ReadInto::Function(&mut keep);
         let filled =
             self.scan.read_ahead(FirstMessage::SearchWithoutSync, self.window_bytes, sink)?;
         self.is_at_end = filled.is_at_end;
@@ -431,7 +430,7 @@ impl Scan {
     fn _take(&self, py: Python<'_>) -> PyResult<Option<MessageView>> {
         let take = |position: &mut Position| {
             let pauses =
-                position.ahead.len().is_multiple_of(TAKEN_PER_LOOK) && position.is_slice_over();
+                position.ahead.len().is_multiple_of(TAKEN_PER_CHECK) && position.is_slice_over();
             if pauses { None } else { position.ahead.pop_front() }
         };
         Ok(self.if_free(py, take)?.flatten().map(MessageView::from))
@@ -496,7 +495,7 @@ impl Scan {
             Kind::DurableScan => opened.wait_for_durable_scan_async(end),
             Kind::Tail(_) => opened.wait_for_tail_async(end),
         };
-        Ok(Some(Wait::to_look(blocking::run(py, wait).or_raise(py)?)))
+        Ok(Some(Wait::ignoring_result(blocking::run(py, wait).or_raise(py)?)))
     }
 
     /// Reads messages ahead, unless there are some. If `is_brief`, it reads only a few.

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use cairnlog::{
-    Filter, PhysicalOffset, ReadableStore, Result, SavePosition, Scan, ScanOptions, Status,
-};
+use cairnlog::bindings::SavePosition;
+use cairnlog::{Filter, PhysicalOffset, ReadableStore, Result, Scan, ScanOptions, Status};
 
 use crate::store::StoreHandle;
 

@@ -90,7 +90,7 @@ pub(crate) fn watch_forks() -> PyResult<()> {
     }
 
     WATCHED_PROCESS.store(std::process::id(), Ordering::Relaxed);
-    Ok(cairnlog::Origin::call_before_forks(before_fork)?)
+    Ok(cairnlog::bindings::Origin::call_before_forks(before_fork)?)
 }
 
 /// The stores that the program has not dropped. Some can be closed.

@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cairnlog::{Filter, Pending, QueueOffset, ReadRequest, TailRules};
+use cairnlog::bindings::TailRules;
+use cairnlog::{Filter, Pending, QueueOffset, ReadRequest};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
@@ -39,7 +40,7 @@ pub(crate) struct Tail {
     /// `None` if the iterator was closed. Not locked while a thread waits for messages.
     cursors: Mutex<Option<Cursors>>,
     store: Py<ReadableStore>,
-    lost_queue: cairnlog::LostQueueWait,
+    lost_queue: cairnlog::bindings::LostQueueWait,
 }
 
 /// The positions of a tail in its queues.
@@ -131,7 +132,7 @@ impl Tail {
             rules,
             cursors: Mutex::new(Some(cursors)),
             store: store.clone().unbind(),
-            lost_queue: cairnlog::LostQueueWait::default(),
+            lost_queue: cairnlog::bindings::LostQueueWait::default(),
         })
     }
 
@@ -425,11 +426,11 @@ impl Tail {
         Ok(Some(match (self.queue_id, ends.first()) {
             (Some(queue_id), Some((_, end))) => {
                 let wait = || opened.wait_message_async(&self.topic, queue_id, *end);
-                Wait::to_look(blocking::run(py, wait).or_raise(py)?)
+                Wait::ignoring_result(blocking::run(py, wait).or_raise(py)?)
             }
             _ => {
                 let wait = || opened.wait_topic_async(&self.topic, &ends);
-                Wait::to_look(blocking::run(py, wait).or_raise(py)?)
+                Wait::ignoring_result(blocking::run(py, wait).or_raise(py)?)
             }
         }))
     }

@@ -79,7 +79,7 @@ pub(crate) fn timeout_seconds(given: &Bound<'_, PyAny>) -> PyResult<f64> {
 
 /// Other text counts as a wrong type, as it does for a number.
 fn parse(text: &Bound<'_, PyString>) -> PyResult<Duration> {
-    cairnlog::parse_duration(&text.to_string_lossy()).map_err(|_| {
+    cairnlog::bindings::parse_duration(&text.to_string_lossy()).map_err(|_| {
         let expected = "a number, a timedelta, or a time with its unit such as \"30s\"";
         PyTypeError::new_err(format!("must be {expected}, not {text:?}"))
     })
@@ -157,7 +157,7 @@ pub(crate) fn retry_delays(given: &Bound<'_, PyAny>) -> PyResult<Vec<Duration>> 
     let delay = |item: PyResult<Bound<'_, PyAny>>| {
         let item = item?;
         let delay = match item.cast::<PyString>() {
-            Ok(text) => cairnlog::parse_duration(text.to_str()?).ok(),
+            Ok(text) => cairnlog::bindings::parse_duration(text.to_str()?).ok(),
             Err(_) => Duration::try_from_secs_f64(seconds(&item)?).ok(),
         };
         delay.ok_or_else(|| {

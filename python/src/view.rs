@@ -3,7 +3,8 @@
 use std::ffi::c_int;
 use std::fmt;
 
-use cairnlog::{CopiedRecord, RecordView};
+use cairnlog::RecordView;
+use cairnlog::bindings::CopiedRecord;
 use pyo3::exceptions::{PyBufferError, PyValueError};
 use pyo3::ffi;
 use pyo3::prelude::*;

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::{Duration, Instant};
 
-use cairnlog::Event;
+use cairnlog::bindings::Event;
 use pyo3::prelude::*;
 
 use crate::blocking::{self, Flag};
@@ -117,7 +117,7 @@ impl Wait {
 
     /// Waits until a future is ready, and drops its result. The task then checks by itself what has
     /// happened.
-    pub(crate) fn to_look<T>(future: impl Future<Output = T> + Send + 'static) -> Self {
+    pub(crate) fn ignoring_result<T>(future: impl Future<Output = T> + Send + 'static) -> Self {
         Self::new(async move {
             drop(future.await);
             Ok(())

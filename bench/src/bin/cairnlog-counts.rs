@@ -15,10 +15,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+use cairnlog::bindings::{AnyTail, FirstMessage, ReadInto};
 use cairnlog::{
-    Completion, CompletionSink, Consumer, ConsumerOptions, DelayQuery, Delivery, FirstMessage,
-    FlushMode, Following, LogReader, Message, PhysicalOffset, Preset, ReadRequest, ScanOptions,
-    Sink, Store, StoreOptions,
+    Completion, CompletionSink, Consumer, ConsumerOptions, DelayQuery, Delivery, FlushMode,
+    LogReader, Message, PhysicalOffset, Preset, ReadRequest, ScanOptions, Store, StoreOptions,
 };
 use clap::Parser;
 
@@ -204,12 +204,12 @@ fn reads(path: &Path, body: &[u8], size: &str) -> Result<()> {
     })?;
     let mut messages = Vec::new();
     measure(&format!("refill 32 views of a new cursor, {size}"), || {
-        let mut cursor = Following::Topic(store.scan(PhysicalOffset::new(0))?);
+        let mut cursor = AnyTail::Topic(store.scan(PhysicalOffset::new(0))?);
         Ok(cursor.refill(&mut messages, 32, Duration::ZERO)?)
     })?;
     measure(&format!("visit 32 records of a new scan, {size}"), || {
         let mut left = 1..32;
-        let sink = Sink::Function(&mut |_| left.next().is_some());
+        let sink = ReadInto::Function(&mut |_| left.next().is_some());
         let mut scan = store.scan(PhysicalOffset::new(0))?;
         black_box(scan.read_ahead(FirstMessage::Search, usize::MAX, sink)?);
         Ok(())

@@ -4,7 +4,8 @@ use std::iter::successors;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
-use cairnlog::{Due, parse_duration};
+use cairnlog::Due;
+use cairnlog::bindings::parse_duration;
 use clap::Args;
 use jiff::ZonedDateTime;
 use jiff::civil::Date;

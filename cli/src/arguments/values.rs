@@ -2,7 +2,8 @@
 
 use std::sync::Once;
 
-use cairnlog::{StartFrom, StoreOptions, parse_duration};
+use cairnlog::bindings::parse_duration;
+use cairnlog::{StartFrom, StoreOptions};
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
@@ -145,7 +146,7 @@ fn date_of(text: &str) -> Option<(i64, i64)> {
 fn local(time: DateTime) -> Option<i64> {
     static CHECK: Once = Once::new();
     CHECK.call_once(|| {
-        if let Err(error) = cairnlog::check_local_time_zone() {
+        if let Err(error) = cairnlog::bindings::check_local_time_zone() {
             report(&format!("times are read as UTC: {error}"));
         }
     });

@@ -26,7 +26,7 @@ use crate::{names, open};
 /// The most messages that are polled, printed and acknowledged together, except in a pipe.
 const BATCH_MESSAGES: usize = 256;
 /// How often a waiting command checks for Ctrl-C.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a message can stay unread before this command redelivers it.
 const MAX_UNREAD_MS: u64 = 365 * 24 * 3_600_000;
 
@@ -106,7 +106,11 @@ fn print_all(command: &Consume, consumer: &Consumer, printed: &mut Printed) -> O
                 return Ok(());
             }
             pipe::check_reader()?;
-            let slice = if command.follow || is_due { LOOK } else { LOOK.min(patience - waited) };
+            let slice = if command.follow || is_due {
+                POLL_INTERVAL
+            } else {
+                POLL_INTERVAL.min(patience - waited)
+            };
             batch = consumer.poll(max, slice)?;
         }
         if !batch.is_empty() {
@@ -139,7 +143,7 @@ impl Printed {
     fn new() -> Self {
         let output = Output::new();
         let pipe = Pipe::of_stdout();
-        Self { output, pipe, unread: Vec::new(), pause: pipe::FIRST_LOOK, has_damage: false }
+        Self { output, pipe, unread: Vec::new(), pause: pipe::FIRST_PAUSE, has_damage: false }
     }
 
     fn print(&mut self, command: &Consume, batch: Vec<Delivery>) -> Outcome {
@@ -168,7 +172,7 @@ impl Printed {
         }
         self.output.flush()?;
         self.unread = printed;
-        self.pause = pipe::FIRST_LOOK;
+        self.pause = pipe::FIRST_PAUSE;
         Ok(())
     }
 
@@ -183,7 +187,7 @@ impl Printed {
 
     fn wait_for_reader(&mut self) {
         thread::sleep(self.pause);
-        self.pause = pipe::LONGEST_LOOK.min(self.pause * 2);
+        self.pause = pipe::LONGEST_PAUSE.min(self.pause * 2);
     }
 
     fn is_unread(&self) -> bool {
@@ -198,7 +202,7 @@ impl Printed {
         }
         let written = self.output.written_bytes();
         let read = match &mut self.pipe {
-            Some(pipe) => pipe.read_of(written).map_err(pipe::cannot_look)?,
+            Some(pipe) => pipe.read_of(written).map_err(pipe::cannot_poll)?,
             None => pipe::Read { bytes: written, has_reader: true },
         };
         if read.bytes >= written {

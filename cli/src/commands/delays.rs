@@ -21,7 +21,7 @@ use crate::rocketmq::SCHEDULE_TOPIC;
 use crate::snapshot::Wanted;
 
 /// How many of the first messages are read to find out when the first one with a time is due.
-const LOOK: usize = 1000;
+const SAMPLED_MESSAGES: usize = 1000;
 
 pub(crate) fn run(command: &Delays, options: &StoreOptions) -> Outcome {
     if command.list { list(command, options) } else { count(command, options) }
@@ -59,7 +59,7 @@ fn count(command: &Delays, options: &StoreOptions) -> Outcome {
         output.row(&LevelRow { level, delay_ms, next_offset, waiting, next_due })?;
     }
     if let Some(log) = &queues.log {
-        let all = log.delays(&DelayQuery { limit: LOOK, ..DelayQuery::default() })?;
+        let all = log.delays(&DelayQuery { limit: SAMPLED_MESSAGES, ..DelayQuery::default() })?;
         let waiting = all.count.saturating_sub(with_level);
         let timed = all.first.iter().find(|delayed| delayed.message.topic() != SCHEDULE_TOPIC);
         let next_due = timed.map(|delayed| delayed.deliver_at_ms);

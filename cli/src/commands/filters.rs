@@ -1,6 +1,7 @@
 //! The filters that groups have had, and the jobs that wait for them, for `jobs` and the page.
 
-use cairnlog::{GroupFilter, JobInfo, JobState, StoreReader};
+use cairnlog::bindings::GroupFilter;
+use cairnlog::{JobInfo, JobState, StoreReader};
 use serde_json::{Value, json};
 
 use crate::failure::Failure;

@@ -12,7 +12,7 @@ use crate::log_search::has_message_for;
 use crate::names;
 
 /// How often to look for new messages.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns true when the store has queues, and false if none of the topics gets a message within
 /// `patience`. Stops waiting if `check` fails. `check_work` must fail if the work would.
@@ -49,7 +49,7 @@ pub(super) fn wait_for_queues(
                 return Ok(false);
             }
             check()?;
-            thread::sleep(LOOK.min(left));
+            thread::sleep(POLL_INTERVAL.min(left));
         }
         // The topics were empty when the command began, so all their messages are new.
         if options.start() == StartFrom::Last {

@@ -13,7 +13,7 @@ use crate::{log_alone, open, progress};
 /// The port on which a broker answers by default.
 const BROKER_PORT: u16 = 10911;
 /// How often to look at the copy.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) fn run(command: &FollowBroker, mut options: StoreOptions) -> Outcome {
     let broker = match command.broker.rsplit_once(':') {
@@ -69,7 +69,7 @@ fn follow(store: &Store, broker: &str, once: bool) -> Outcome {
         {
             return Err(Failure::failed(broker, failure));
         }
-        thread::sleep(LOOK);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 

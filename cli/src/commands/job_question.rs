@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use cairnlog::{Backlog, ConsumerOffsets, JobChange, JobInfo, JobState, StoreOptions, StoreReader};
+use cairnlog::bindings::JobChange;
+use cairnlog::{Backlog, ConsumerOffsets, JobInfo, JobState, StoreOptions, StoreReader};
 
 use super::steering::{ANY_GROUP, Change};
 use super::{filters, job_row};

@@ -1,6 +1,7 @@
 //! What became of one job, as the commands print it and as the page shows it.
 
-use cairnlog::{JobInfo, JobOutcome, JobReport, JobState, Store, StoreOptions, StoreReader};
+use cairnlog::bindings::{JobOutcome, JobReport};
+use cairnlog::{JobInfo, JobState, Store, StoreOptions, StoreReader};
 use serde_json::{Value, json};
 
 use super::group_jobs::print_result;

@@ -3,10 +3,8 @@
 use std::fmt;
 use std::path::Path;
 
-use cairnlog::{
-    JobChange, JobInfo, JobPage, JobQuery, JobSet, JobState, Result, Store, StoreHandle,
-    StoreOptions, StoreReader,
-};
+use cairnlog::bindings::{JobChange, JobQuery, StoreHandle};
+use cairnlog::{JobInfo, JobPage, JobSet, JobState, Result, Store, StoreOptions, StoreReader};
 
 use crate::failure::Failure;
 use crate::open;

@@ -2,9 +2,8 @@
 
 use std::path::Path;
 
-use cairnlog::{
-    GroupBacklog, JobChange, JobInfo, JobSet, Store, StoreHandle, StoreOptions, StoreReader,
-};
+use cairnlog::bindings::{JobChange, StoreHandle};
+use cairnlog::{GroupBacklog, JobInfo, JobSet, Store, StoreOptions, StoreReader};
 use serde_json::{Value, json};
 
 use super::filters::{self, Filters};

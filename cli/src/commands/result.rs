@@ -5,7 +5,8 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cairnlog::{JobOutcome, PolledResult, Store, StoreOptions};
+use cairnlog::bindings::JobOutcome;
+use cairnlog::{PolledResult, Store, StoreOptions};
 
 use super::job_report;
 use crate::arguments::JobResult;
@@ -17,7 +18,7 @@ use crate::sys::interrupt;
 use crate::{open, threads};
 
 /// How often to check for a signal.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const LEAST_TIME_TO_OPEN: Duration = Duration::from_secs(10);
 
 pub(crate) fn run(command: &JobResult, options: &StoreOptions) -> Outcome {
@@ -81,14 +82,14 @@ fn wait(
 
 /// How long to wait before the next look. Fails if the command must end.
 fn next_wait(command: &JobResult, begun: Instant) -> Result<Duration, Failure> {
-    let left = command.timeout.map_or(LOOK, |it| it.saturating_sub(begun.elapsed()));
+    let left = command.timeout.map_or(POLL_INTERVAL, |it| it.saturating_sub(begun.elapsed()));
     if interrupt::interrupted() {
         return Err(Failure::Interrupted);
     }
     if left.is_zero() {
         return Err(Store::unfinished_in_time(&command.id).into());
     }
-    Ok(left.min(LOOK))
+    Ok(left.min(POLL_INTERVAL))
 }
 
 /// The result in a store of the log alone. `None` if the job is unfinished.

@@ -11,7 +11,7 @@ use crate::sys::interrupt;
 use crate::{log_alone, open};
 
 /// How often to check for Ctrl-C.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(crate) fn run(command: &Serve, options: &StoreOptions) -> Outcome {
     let mut options = options.clone();
@@ -19,7 +19,7 @@ pub(crate) fn run(command: &Serve, options: &StoreOptions) -> Outcome {
     let store = open_for_programs(command, &options)?;
     report(&format!("{} is open for other programs; Ctrl-C ends this", command.dir.display()));
     while !interrupt::interrupted() {
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(store.close()?)
 }

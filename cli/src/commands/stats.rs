@@ -14,7 +14,7 @@ use crate::sys::interrupt;
 /// The time between two rows of `--follow`.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How soon `--follow` notices Ctrl-C.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(crate) fn run(command: &Stats, options: &StoreOptions) -> Outcome {
     let reader = Store::open_reader(&command.dir, options)?;
@@ -61,7 +61,7 @@ fn follow(reader: &StoreReader, mut before: Metrics, json: bool, output: &mut Ou
         due += INTERVAL;
         while Instant::now() < due {
             interrupt::check()?;
-            thread::sleep(LOOK.min(due.saturating_duration_since(Instant::now())));
+            thread::sleep(POLL_INTERVAL.min(due.saturating_duration_since(Instant::now())));
         }
         let Some(now) = reader.metrics()? else {
             return Ok(());

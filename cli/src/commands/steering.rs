@@ -1,7 +1,8 @@
 //! The changes of jobs and groups that the commands and the page make, with what they tell the
 //! user.
 
-use cairnlog::{ConsumerOffsets, JobChange, JobSet, JobState, Store};
+use cairnlog::bindings::JobChange;
+use cairnlog::{ConsumerOffsets, JobSet, JobState, Store};
 use serde_json::json;
 
 use super::group_jobs::waits_for_group;

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use cairnlog::{PropertiesFile, Store, StoreOptions, attach_slave};
+use cairnlog::bindings::{PropertiesFile, attach_slave};
+use cairnlog::{Store, StoreOptions};
 
 use crate::arguments::StockSlave;
 use crate::broker;
@@ -14,7 +15,7 @@ use crate::output::Output;
 use crate::sys::interrupt;
 
 /// How often to look whether the broker was started.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Files in `config/` without which a broker serves no client.
 const SETTINGS: [&str; 2] = ["topics.json", "subscriptionGroup.json"];
 const BROKER_CONF: &str = "broker.conf";
@@ -45,7 +46,7 @@ pub(crate) fn run(command: &StockSlave, options: &StoreOptions) -> Outcome {
             return Err(error.into());
         }
         interrupt::check()?;
-        thread::sleep(LOOK);
+        thread::sleep(POLL_INTERVAL);
     }
     output.line(format!("The slave {slave} copies the store."))?;
     output.line(format!("Consumers find it with the name server 127.0.0.1:{}.", command.names))?;
@@ -84,7 +85,7 @@ fn prepare(
     // A broker creates its files as the umask allows.
     crate::sys::files::create_closed_directory(&config)
         .map_err(|error| Failure::write(config.display(), &error))?;
-    for (name, settings) in SETTINGS.into_iter().zip(cairnlog::broker_settings(master)?) {
+    for (name, settings) in SETTINGS.into_iter().zip(cairnlog::bindings::broker_settings(master)?) {
         broker::write_and_keep(output, &store, &config.join(name), &settings)?;
     }
     let mut write = |name: &str, settings: &[(&str, &str)]| {

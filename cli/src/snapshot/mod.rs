@@ -13,9 +13,10 @@ use std::cell::OnceCell;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use cairnlog::bindings::LogSnapshot;
 use cairnlog::{
-    Error, LogReader, LogSnapshot, MessageView, PhysicalOffset, RecordView, ScanOptions, Status,
-    StoreOptions, StoreReader,
+    Error, LogReader, MessageView, PhysicalOffset, RecordView, ScanOptions, Status, StoreOptions,
+    StoreReader,
 };
 
 pub(crate) use self::search::{Found, Search};

@@ -3,9 +3,8 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use cairnlog::{
-    BorrowedMessage, FirstMessage, MessageView, PhysicalOffset, RecordView, Scan, Sink,
-};
+use cairnlog::bindings::{BorrowedMessage, FirstMessage, ReadInto};
+use cairnlog::{MessageView, PhysicalOffset, RecordView, Scan};
 
 use super::queue::QueueFiles;
 use super::{Part, Snapshot, Wanted};
@@ -94,7 +93,7 @@ impl<'a> Search<'a> {
             self.begin_scan(part, &range)?;
         }
         let Some(scan) = &mut self.scan else { return Ok(None) };
-        let found = look(scan, &*self.test)?;
+        let found = next_match(scan, &*self.test)?;
         let damage = scan.take_damage();
         match found {
             Some(Found::Nothing) if self.jumps => self.jump(part, range)?,
@@ -149,7 +148,7 @@ impl Iterator for Search<'_> {
 }
 
 /// The next message of a scan that passes a test, or [`Found::Nothing`]. `None` at its end.
-fn look(
+fn next_match(
     scan: &mut Scan,
     test: &dyn Fn(&RecordView<'_>) -> bool,
 ) -> cairnlog::Result<Option<Found>> {
@@ -158,7 +157,8 @@ fn look(
         found = test(&message.record()).then(|| message.to_view());
         found.is_none()
     };
-    let filled = scan.read_ahead(FirstMessage::Search, TESTED_BYTES, Sink::Function(&mut take))?;
+    let filled =
+        scan.read_ahead(FirstMessage::Search, TESTED_BYTES, ReadInto::Function(&mut take))?;
     Ok(found.map(Found::Message).or((!filled.is_at_end).then_some(Found::Nothing)))
 }
 

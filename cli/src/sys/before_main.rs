@@ -7,9 +7,9 @@
 #[used]
 #[cfg_attr(target_os = "macos", unsafe(link_section = "__DATA,__mod_init_func"))]
 #[cfg_attr(not(target_os = "macos"), unsafe(link_section = ".init_array"))]
-static LOOK: extern "C" fn() = look;
+static BEFORE_MAIN: extern "C" fn() = note_closed_streams;
 
-extern "C" fn look() {
+extern "C" fn note_closed_streams() {
     let [stdin, stdout] = [libc::STDIN_FILENO, libc::STDOUT_FILENO].map(is_closed);
     cairnlog_cli::remember_closed_streams(stdin, stdout);
 }

@@ -15,7 +15,7 @@ pub(crate) const INTERRUPTED_STATUS: u8 = 130;
 pub(crate) const GRACE: Duration = Duration::from_millis(1000);
 
 /// How often a command that waits checks for Ctrl-C.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
@@ -108,7 +108,7 @@ pub(crate) fn unless_interrupted<R: Send + 'static>(
         .spawn(move || drop(sender.send(work())))
         .map_err(Unfinished::NoThread)?;
     loop {
-        match results.recv_timeout(LOOK) {
+        match results.recv_timeout(POLL_INTERVAL) {
             Ok(result) => return Ok(result),
             Err(RecvTimeoutError::Timeout) if interrupted() => {
                 let now = Instant::now();

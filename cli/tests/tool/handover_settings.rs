@@ -9,7 +9,8 @@ use std::process::Output;
 use std::time::Duration;
 
 use crate::common::*;
-use cairnlog::{ConsumerOffsets, ConsumerOptions, Message, PropertiesFile, Store, StoreOptions};
+use cairnlog::bindings::PropertiesFile;
+use cairnlog::{ConsumerOffsets, ConsumerOptions, Message, Store, StoreOptions};
 use tempfile::TempDir;
 
 const HOUR: Duration = Duration::from_secs(3600);

@@ -8,7 +8,8 @@ use std::thread;
 
 use crate::common::*;
 use crate::typing::at_terminal;
-use cairnlog::{Message, PropertiesFile};
+use cairnlog::Message;
+use cairnlog::bindings::PropertiesFile;
 
 #[test]
 fn a_running_program_is_copied_and_its_copies_are_shown() {

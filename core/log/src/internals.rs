@@ -68,14 +68,14 @@ pub use crate::commit_log::presence::check_none_lost;
 pub use crate::commit_log::recover::durable_is_missing;
 
 // Follows a log that grows.
-pub use crate::commit_log::FollowLog;
+pub use crate::commit_log::ScanEnd;
 pub use crate::read::{
-    DurableHere, DurableThere, KnownEnds, LEAST_PAUSE, LastLook, LogFollower, MAX_PAUSE,
-    SyncingEnd, TailLimit,
+    DurableHere, DurableThere, KnownEnds, LEAST_PAUSE, LastRefresh, MAX_PAUSE, SyncingEnd,
+    TailLimit, WatchedLog,
 };
 
 // Decides whether a log file can be removed.
-pub use crate::followers::{Followed, followed_before};
+pub use crate::followers::{FollowerProgress, followed_before};
 pub use crate::removal::Removal;
 
 // Copies the positions of named scans.

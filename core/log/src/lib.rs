@@ -69,7 +69,7 @@
 //!   Appender::pending_flush        append/acknowledge.rs       fails after an earlier failure
 //!     Pending::of_flush            append/pending.rs           done if all is durable
 //!       FlushRuns::request         flush/runs.rs               joins the group of the next run
-//!   FlushRuns::run_locked                                      one run at a time
+//!   FlushRuns::run                                             one run at a time
 //!     FlushGroups::take            flush/group.rs              later callers get the next group
 //!     FlushContext::force          flush/mod.rs                remembers a failure
 //!       MappedFileQueue::commit    files/mapped/queue.rs       writes buffers; moves `committed`
@@ -100,10 +100,14 @@
 //!
 //! # RocketMQ's classes
 //!
-//! | Class | Here |
+//! | Class or method | Here |
 //! |---|---|
 //! | `DefaultMessageStore` | [`Log`], in `log/` and `opening/` |
 //! | `CommitLog` | `commit_log/append.rs`, `commit_log/recover.rs` |
+//! | `putMessage`, `asyncPutMessage` | `Appender::append` and `begin_append`, in `append/mod.rs` |
+//! | `DefaultAppendMessageCallback` | `LockedLog::write`, in `commit_log/append.rs` |
+//! | `handleDiskFlush` | `Appender::acknowledge_now`, in `append/acknowledge.rs` |
+//! | `PutMessageStatus` | [`Status`], in `types/status.rs` |
 //! | `MessageExtEncoder`, `MessageDecoder` | `files/codec/record.rs` |
 //! | `PutMessageLock` | `commit_log/append_lock.rs` |
 //! | `QueueOffsetOperator` | `commit_log/topics.rs` |
@@ -112,6 +116,7 @@
 //! | `AllocateMappedFileService` | `files/allocate/mod.rs` |
 //! | `TransientStorePool` | `files/mapped/transient_pool.rs` |
 //! | `GroupCommitService` | `flush/group_commit.rs` |
+//! | `GroupCommitRequest` | `FlushGroup`, in `flush/group.rs`: one for all callers of a run |
 //! | `FlushRealTimeService` | `flush/flush_real_time.rs` |
 //! | `CommitRealTimeService` | `flush/commit_real_time.rs` |
 //! | `StoreCheckpoint` | `checkpoint/mod.rs` |
@@ -146,6 +151,8 @@ mod removal;
 
 // The engine uses these modules, too. They are hidden, because any version can change them.
 #[doc(hidden)]
+pub mod bindings;
+#[doc(hidden)]
 pub mod collections;
 #[doc(hidden)]
 pub mod files;
@@ -167,14 +174,10 @@ mod tests;
 #[doc(hidden)]
 pub mod types;
 
-#[doc(hidden)]
-pub use append::Input;
 pub use append::{AppendFuture, Pending, QueueAppender};
 pub use checkpoint::StoreCheckpoint;
 pub use commit_log::recover::RecoveryReport;
 pub use commit_log::{Batch, MessageView, Scan};
-#[doc(hidden)]
-pub use commit_log::{BorrowedMessage, Filled, FirstMessage, SavePosition, Sink, Stretch};
 pub use files::codec::batch::encode_batch_item;
 pub use files::codec::batch_encoder::encode_batch;
 pub use files::codec::properties::{
@@ -183,17 +186,7 @@ pub use files::codec::properties::{
     PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_RESULT,
     PROPERTY_TAGS, PROPERTY_TRANSACTION_CHECK_TIMES, PROPERTY_UNIQUE_KEY, PROPERTY_WAIT,
 };
-#[doc(hidden)]
-pub use files::codec::{CopiedRecord, content_of, properties::table::is_changed_by_delivery};
 pub use files::codec::{PropertyIter, QueueKind, RecordView};
-#[doc(hidden)]
-pub use files::codec::{
-    batch_encoder::{BatchEncoder, add_batch_item},
-    batch_place::note_place,
-    kept::Buffer,
-};
-#[doc(hidden)]
-pub use files::mapped::Place;
 pub use files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 pub use filter::Filter;
 pub use flush::{Completion, CompletionSink};
@@ -203,17 +196,11 @@ pub use options::{
     AppendLockKind, DamagePolicy, FlushMode, Preset, RetentionRule, Role, Secret, StoreOptions,
     WhenFull,
 };
-#[doc(hidden)]
-pub use options::{OptionInfo, PropertiesFile, parse_duration};
 pub use read::{OnDamage, ReadOnlyLog, ReadableLog, ScanOptions};
 pub use removal::RemovedFiles;
 pub use runtime::error::{Error, Result};
-#[doc(hidden)]
-pub use runtime::metrics::JobsInMinute;
 pub use runtime::metrics::{Histogram, Metrics};
 pub use runtime::progress::RecoveryProgress;
-#[doc(hidden)]
-pub use sys::{Event, Origin, path_from_bytes};
 pub use types::message::{ANY_QUEUE, Compression, Due, EncodedBatch, KeyRule, Message};
 pub use types::offset::{AppendResult, PhysicalOffset, QueueOffset, decode_offset_message_id};
 pub use types::stats::{APPEND_LATENCY_BOUNDS_MS, StoreStats, TopicStats};

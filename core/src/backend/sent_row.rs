@@ -45,7 +45,7 @@ impl SentRow {
         })
     }
 
-    pub(crate) fn look<T>(&self, at: impl FnOnce(&Progress) -> T) -> T {
+    pub(crate) fn with_progress<T>(&self, at: impl FnOnce(&Progress) -> T) -> T {
         at(&self.progress.lock())
     }
 

@@ -241,7 +241,7 @@ impl Backup<'_> {
         let mut min = self.log()?.min_offset();
         loop {
             // Retention can have removed each file that the reader knows.
-            self.reader.follower.list_now();
+            self.reader.watched.list_now();
             let end = self.reader.max_offset().get();
             let log = self.log()?;
             if std::mem::replace(&mut min, log.min_offset()) == min {
@@ -427,7 +427,7 @@ impl Backup<'_> {
 
 /// Whether a process has the store open, and no write to its files can have been lost.
 fn has_running_writer(store: &Path, known: &Checkpoint, environment: &Environment) -> Result<bool> {
-    let last = LastShutdown::look(&OsDisk, store, known, false, environment.boot_id)?;
+    let last = LastShutdown::examine(&OsDisk, store, known, false, environment.boot_id)?;
     Ok(last.same_boot() && is_locked(store))
 }
 

@@ -50,12 +50,12 @@ pub(super) struct Queues {
     client: Arc<Client>,
     pub(super) producer: Arc<Producer>,
     own: Weak<Self>,
-    followed: Mutex<HashMap<(String, i32), Followed>>,
+    followed: Mutex<HashMap<(String, i32), WatchedQueue>>,
     follower: Arc<Signal>,
 }
 
 #[derive(Debug)]
-struct Followed {
+struct WatchedQueue {
     /// The queue offset after its last message.
     end: Arc<Watermark>,
     used_at: Instant,
@@ -558,7 +558,7 @@ impl RemoteQueues for Queues {
         self.client.check()?;
         let end = Default::default();
         let asked = Default::default();
-        let new = Followed { end, used_at: Instant::now(), asked };
+        let new = WatchedQueue { end, used_at: Instant::now(), asked };
         let end = Arc::clone(&followed.entry(key).or_insert(new).end);
         drop(followed);
         end.advance(known.max(end.get()));

@@ -92,7 +92,7 @@ impl Dispatching {
         }
         let end = log.durable().get();
         reporter.begin(RecoveryPhase::Queues, end.saturating_sub(from));
-        let rebuilt = dispatcher.catch_up(end, |at| reporter.look(at.saturating_sub(from)));
+        let rebuilt = dispatcher.catch_up(end, |at| reporter.advance(at.saturating_sub(from)));
         reporter.end(dispatcher.dispatched().get().saturating_sub(from));
         let has_unreadable = !recovered.plan.old_damage.unreadable.is_empty();
         let former_ends = &found.former_ends;

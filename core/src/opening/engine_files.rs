@@ -40,8 +40,8 @@ impl DerivedFiles for EngineFiles {
         }
     }
 
-    fn look(found: FoundLog<'_>, notes: Option<Notes>) -> Result<(Self, WalkStart)> {
-        let queues = FoundQueues::look(found, notes)?;
+    fn examine(found: FoundLog<'_>, notes: Option<Notes>) -> Result<(Self, WalkStart)> {
+        let queues = FoundQueues::examine(found, notes)?;
         let start = queues.walk;
         Ok((Self { queues, state: Default::default(), emptied: Default::default() }, start))
     }

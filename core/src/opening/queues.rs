@@ -48,7 +48,7 @@ impl FoundQueues {
     /// last message in a queue up to the position in the checkpoint. Recovery then reads the log
     /// only from that position, or from an earlier one if the index lacks keys. Otherwise it reads
     /// the whole log.
-    pub(crate) fn look(found: FoundLog<'_>, notes: Option<Notes>) -> Result<Self> {
+    pub(crate) fn examine(found: FoundLog<'_>, notes: Option<Notes>) -> Result<Self> {
         let FoundLog { disk, path, options, access, log, .. } = found;
         let options = &fit_to_limit(options);
         let queues = Arc::new(ConsumeQueues::new(Arc::clone(disk), path, options, access));

@@ -137,7 +137,8 @@ impl SentRows {
         let is_in_the_way = |progress: &Progress| {
             matches!(progress, Progress::Sending | Progress::Failed(_) | Progress::Cancelled)
         };
-        rows.by_seq.len() < MAX_ROWS && !rows.by_seq.values().any(|it| it.sent.look(is_in_the_way))
+        rows.by_seq.len() < MAX_ROWS
+            && !rows.by_seq.values().any(|it| it.sent.with_progress(is_in_the_way))
     }
 
     /// Waits until `is_done`, or until the deadline.
@@ -146,7 +147,10 @@ impl SentRows {
         loop {
             let seen = changed.get();
             let mut waiting = Waiting::default();
-            self.lock().by_seq.values().for_each(|row| row.sent.look(|it| waiting.add(it)));
+            self.lock()
+                .by_seq
+                .values()
+                .for_each(|row| row.sent.with_progress(|it| waiting.add(it)));
             if is_done(&waiting) || !changed.wait_past(seen, Some(deadline)) {
                 return;
             }
@@ -158,7 +162,7 @@ impl SentRows {
     pub(super) fn take_outcome(&self) -> Outcome {
         let mut outcome = Outcome::default();
         self.lock().by_seq.retain(|seq, row| {
-            let progress = row.sent.look(Progress::clone);
+            let progress = row.sent.with_progress(Progress::clone);
             outcome.waiting.add(&progress);
             if matches!(progress, Progress::Stored { .. } | Progress::Safe) {
                 outcome.relayed += u64::from(!std::mem::replace(&mut row.is_counted, true));

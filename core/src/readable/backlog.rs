@@ -111,7 +111,7 @@ impl StoreReader {
             reader.boot_id = self.boot_id;
             found = self.work_on(&reader, follows_ids, &work);
             // Otherwise the list of the files could be some milliseconds old.
-            self.follower.list_now();
+            self.watched.list_now();
             // Retention removes the files of queues after those of the log.
             let has_lost_file = found.as_ref().is_err_and(Error::is_not_found);
             if self.min_offset() == log_min
@@ -162,7 +162,7 @@ mod tests {
             let end = source.log.committed().get();
             if last_job.get().is_none() {
                 // A reader lists the files only at intervals. This begins one.
-                reader.follower.list_now();
+                reader.watched.list_now();
                 while store.max_offset().get() <= end {
                     last_job.set(Some(store.append(&job)?.physical_offset.get()));
                 }

@@ -140,7 +140,7 @@ impl ReadableStore {
                 ConsumerOffsets::read(self.path()).map_or(Vec::new(), |it| it.consumers_of(topic))
             }
             WrittenBy::ThisProcess(writer) => writer.jobs()?.groups()?.groups_of(topic),
-            WrittenBy::OtherProcess(follower) => follower.groups_of(topic),
+            WrittenBy::OtherProcess(watched) => watched.groups_of(topic),
             WrittenBy::Cluster(_) => Vec::new(),
         })
     }

@@ -72,7 +72,7 @@ impl ReadableStore {
         .unpacking_packs();
         let selection =
             Selection { topic: topic.map(str::to_owned), filter, ..Selection::default() };
-        let tail = self.select(tail.following(self.end_for_tails()), selection.clone())?;
+        let tail = self.select(tail.with_end(self.end_for_tails()), selection.clone())?;
         if !is_strict || topic.is_none() {
             return Ok(tail);
         }

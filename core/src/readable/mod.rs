@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cairnlog_log::internals::{FollowLog, check_queue_id, check_topic};
+use cairnlog_log::internals::{ScanEnd, check_queue_id, check_topic};
 use cairnlog_log::{Batch, MessageView, ReadableLog, Scan};
 
 pub(crate) use delayed::listed;
@@ -28,8 +28,8 @@ pub use snapshot::LogSnapshot;
 
 use crate::collections::Sort;
 use crate::delivery::read::{
-    AnyQueues, Follower, KeyKind, QueueBatch, ReadRequest, Reading, RemoteQueues, Search, Source,
-    Tail, TimeBoundary, WaitFuture,
+    AnyQueues, KeyKind, QueueBatch, ReadRequest, Reading, RemoteQueues, Search, Source, Tail,
+    TimeBoundary, WaitFuture, WatchedStore,
 };
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::mapped::MappedFileQueue;
@@ -77,7 +77,7 @@ pub struct ReadableStore {
 #[derive(Debug)]
 enum WrittenBy {
     ThisProcess(Arc<Writer>),
-    OtherProcess(Arc<Follower>),
+    OtherProcess(Arc<WatchedStore>),
     Cluster(Arc<dyn RemoteQueues>),
 }
 
@@ -108,16 +108,16 @@ impl ReadableStore {
     }
 
     /// For a store that another process can write.
-    fn of_follower(
+    fn of_watched(
         path: PathBuf,
-        follower: Arc<Follower>,
+        watched: Arc<WatchedStore>,
         local: ReadableLog,
         reading: Reading,
         options: Arc<StoreOptions>,
     ) -> Self {
         let log = Arc::clone(&reading.log);
         let local = Some(local);
-        let written_by = WrittenBy::OtherProcess(follower);
+        let written_by = WrittenBy::OtherProcess(watched);
         Self { path, log, local, reading: Some(reading), written_by, reader_options: Some(options) }
     }
 
@@ -157,7 +157,7 @@ impl ReadableStore {
     pub fn is_closed(&self) -> bool {
         match &self.written_by {
             WrittenBy::ThisProcess(writer) => writer.log.is_closed(),
-            WrittenBy::OtherProcess(follower) => follower.is_closed(),
+            WrittenBy::OtherProcess(watched) => watched.is_closed(),
             WrittenBy::Cluster(queues) => queues.is_closed(),
         }
     }
@@ -280,9 +280,9 @@ impl ReadableStore {
                 let mark = self.log.committed().clone();
                 Ok(WaitFuture::new(mark, offset.get().saturating_add(1)))
             }
-            WrittenBy::OtherProcess(follower) => {
-                follower.look();
-                follower.wait_readable_async(offset.get())
+            WrittenBy::OtherProcess(watched) => {
+                watched.update_end();
+                watched.wait_readable_async(offset.get())
             }
         }
     }
@@ -323,8 +323,8 @@ impl ReadableStore {
             return queues.queue_range(topic, queue_id);
         }
         let reading = self.reading_now()?;
-        if let WrittenBy::OtherProcess(follower) = &self.written_by {
-            follower.look_at_files();
+        if let WrittenBy::OtherProcess(watched) = &self.written_by {
+            watched.refresh_files();
         }
         reading.check_queues(Some(topic), Some(queue_id))?;
         let range = self.or_closed(reading.range(topic, queue_id), Option::is_some)?;

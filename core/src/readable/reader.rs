@@ -5,11 +5,11 @@ use std::ops::Deref;
 use std::path::Path;
 use std::sync::Arc;
 
-use cairnlog_log::internals::{LogFollower, paths_of, read_checkpoint};
+use cairnlog_log::internals::{WatchedLog, paths_of, read_checkpoint};
 use cairnlog_log::{MessageView, ReadableLog};
 
 use super::ReadableStore;
-use crate::delivery::read::{Follower, KeyKind, Reading, Source};
+use crate::delivery::read::{KeyKind, Reading, Source, WatchedStore};
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::lock::is_locked;
 use crate::files::mapped::MappedFile;
@@ -66,7 +66,7 @@ use crate::types::status::Status;
 /// [`Status::Corruption`]: crate::Status::Corruption
 pub struct StoreReader {
     readable: ReadableStore,
-    pub(crate) follower: Arc<Follower>,
+    pub(crate) watched: Arc<WatchedStore>,
     pub(crate) options: Arc<StoreOptions>,
     /// The clock and the boot id with which it counts jobs.
     pub(crate) clock: Arc<dyn Clock>,
@@ -97,7 +97,7 @@ impl StoreReader {
     /// the rest from the log.
     #[doc(hidden)]
     pub fn accept_lost_queues(&self) {
-        self.follower.accept_lost_queues();
+        self.watched.accept_lost_queues();
     }
 
     /// The queue offset at which a queue ended when its topic was deleted, or 0.
@@ -124,13 +124,13 @@ impl StoreReader {
     }
 
     fn open_on(disk: Arc<dyn Disk>, path: &Path, options: &StoreOptions) -> Result<Self> {
-        let of_log = LogFollower::open(&disk, path, options)?;
-        Ok(Self::of_follower(disk, of_log, options))
+        let of_log = WatchedLog::open(&disk, path, options)?;
+        Ok(Self::of_watched(disk, of_log, options))
     }
 
-    pub(super) fn of_follower(
+    pub(super) fn of_watched(
         disk: Arc<dyn Disk>,
-        of_log: Arc<LogFollower>,
+        of_log: Arc<WatchedLog>,
         options: &StoreOptions,
     ) -> Self {
         let path = of_log.store_path.clone();
@@ -141,23 +141,23 @@ impl StoreReader {
             IndexSettings { slots: options.max_hash_slot_num, entries: options.max_index_num };
         let index =
             options.message_index_enable.then(|| Arc::new(Index::unread(disk, &path, settings)));
-        let follower = Arc::new(Follower::new(of_log, &queues, index.as_ref()));
-        let source = Source::Follower(Arc::clone(&follower));
+        let watched = Arc::new(WatchedStore::new(of_log, &queues, index.as_ref()));
+        let source = Source::WatchedStore(Arc::clone(&watched));
         let crc = options.crc_check_on_read();
         let clock = Arc::new(SystemClock);
-        let local = ReadableLog::of_follower(&follower.of_log, crc);
+        let local = ReadableLog::of_watched(&watched.of_log, crc);
         let deletions = Arc::clone(&local.deletions);
         let reading = Reading { log, queues, index, source, crc, clock, deletions };
         let options = Arc::new(options.clone());
-        let readable = ReadableStore::of_follower(
+        let readable = ReadableStore::of_watched(
             path,
-            Arc::clone(&follower),
+            Arc::clone(&watched),
             local,
             reading,
             Arc::clone(&options),
         );
         let clock = Arc::new(SystemClock);
-        Self { readable, boot_id: follower.boot_id, follower, options, clock }
+        Self { readable, boot_id: watched.boot_id, watched, options, clock }
     }
 
     /// Finds the message with an id in any topic, as [`ReadableStore::find_by_message_id`] does in
@@ -188,7 +188,7 @@ impl StoreReader {
     ///
     /// [`Store::metrics`]: crate::Store::metrics
     pub fn metrics(&self) -> Result<Option<Metrics>> {
-        Ok(self.follower.metrics()?.map(|metrics| self.with_metrics_of_scans(metrics)))
+        Ok(self.watched.metrics()?.map(|metrics| self.with_metrics_of_scans(metrics)))
     }
 
     /// The replication of the process that has the store open; see [`Store::replication_status`],
@@ -230,7 +230,7 @@ impl StoreReader {
             RetentionRule::Age => before,
             // Without queues, there are no jobs.
             RetentionRule::Jobs
-                if !options.consume_queue_enable && self.follower.is_log_alone()? =>
+                if !options.consume_queue_enable && self.watched.is_log_alone()? =>
             {
                 end
             }
@@ -252,10 +252,10 @@ impl StoreReader {
     /// [`MessageView`] that you hold stays valid, and keeps its log file. A second call changes
     /// nothing.
     pub fn close(&self) {
-        self.follower.close();
+        self.watched.close();
         self.release_names();
-        self.follower.join_poller();
-        self.follower.forget_files();
+        self.watched.join_poller();
+        self.watched.forget_files();
     }
 }
 
@@ -263,6 +263,6 @@ impl Drop for StoreReader {
     /// Does not wait for the thread that wakes tasks, because such a task may need a lock that the
     /// caller holds.
     fn drop(&mut self) {
-        self.follower.close();
+        self.watched.close();
     }
 }

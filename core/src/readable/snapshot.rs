@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use cairnlog_log::internals::LogFollower;
+use cairnlog_log::internals::WatchedLog;
 use cairnlog_log::{MessageView, OnDamage, ScanOptions};
 
 use super::StoreReader;
@@ -36,11 +36,11 @@ impl LogReader {
     #[doc(hidden)]
     pub fn snapshot(&self, options: &StoreOptions) -> Result<LogSnapshot> {
         let (path, log, _) = self.parts();
-        let follower = LogFollower::of_fixed_files(log, path, options, self.before)?;
+        let watched = WatchedLog::of_fixed_files(log, path, options, self.before)?;
         let disk = Arc::clone(log.shared_disk());
-        let reader = StoreReader::of_follower(disk, Arc::clone(&follower), options);
+        let reader = StoreReader::of_watched(disk, Arc::clone(&watched), options);
         let LogSnapshot { reader, end, damage_at_end, hole } = self.check_end(reader);
-        follower.pass_holes_to(end.get());
+        watched.pass_holes_to(end.get());
         Ok(LogSnapshot { reader: reader.with_queues_of(options), end, damage_at_end, hole })
     }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cairnlog_log::Pending;
 use cairnlog_log::internals::{
-    DurableHere, DurableThere, FollowLog, SyncingEnd, TailLimit, check_queue_id, check_topic,
+    DurableHere, DurableThere, ScanEnd, SyncingEnd, TailLimit, check_queue_id, check_topic,
 };
 
 use super::{ReadableStore, WrittenBy};
@@ -40,8 +40,8 @@ impl ReadableStore {
             self.check().and(check_topic(topic)).and(check_queue_id(queue_id))?;
             return Ok(from);
         }
-        if let WrittenBy::OtherProcess(follower) = &self.written_by {
-            follower.look_at_files();
+        if let WrittenBy::OtherProcess(watched) = &self.written_by {
+            watched.refresh_files();
         }
         let reading = self.reading_of(topic, queue_id)?;
         let from = reading.begin_at(topic, queue_id, from)?;
@@ -81,7 +81,7 @@ impl ReadableStore {
     pub fn wait_for_tail(&self, offset: PhysicalOffset, timeout: Duration) -> Result<bool> {
         let Some(end) = self.end_for_tails() else { return self.wait_readable(offset, timeout) };
         self.check()?;
-        end.look();
+        end.update_end();
         Ok(end.wait_past(offset.get(), Instant::now().checked_add(timeout)))
     }
 
@@ -90,10 +90,10 @@ impl ReadableStore {
     pub fn wait_for_tail_async(&self, offset: PhysicalOffset) -> Result<WaitFuture> {
         self.check()?;
         match &self.written_by {
-            WrittenBy::OtherProcess(follower) if self.syncing_end().is_none() => {
-                follower.look();
-                let end = TailLimit(Arc::clone(&follower.of_log));
-                follower.wait_async(move || end.is_past(offset.get()))
+            WrittenBy::OtherProcess(watched) if self.syncing_end().is_none() => {
+                watched.update_end();
+                let end = TailLimit(Arc::clone(&watched.of_log));
+                watched.wait_async(move || end.is_past(offset.get()))
             }
             _ => self.wait_readable_async(offset),
         }
@@ -104,7 +104,7 @@ impl ReadableStore {
     pub fn wait_for_durable_scan(&self, offset: PhysicalOffset, timeout: Duration) -> Result<bool> {
         let end = self.log_for("scan")?.durable_end();
         self.check()?;
-        end.look();
+        end.update_end();
         Ok(end.wait_past(offset.get(), Instant::now().checked_add(timeout)))
     }
 
@@ -112,13 +112,13 @@ impl ReadableStore {
     #[doc(hidden)]
     pub fn wait_for_durable_scan_async(&self, offset: PhysicalOffset) -> Result<WaitFuture> {
         self.log_for("scan")?.check()?;
-        let WrittenBy::OtherProcess(follower) = &self.written_by else {
+        let WrittenBy::OtherProcess(watched) = &self.written_by else {
             let durable = self.log.durable().clone();
             return Ok(WaitFuture::new(durable, offset.get().saturating_add(1)));
         };
-        follower.look();
-        let end = DurableThere(Arc::clone(&follower.of_log));
-        follower.wait_async(move || end.is_past(offset.get()))
+        watched.update_end();
+        let end = DurableThere(Arc::clone(&watched.of_log));
+        watched.wait_async(move || end.is_past(offset.get()))
     }
 
     /// `None` if the tails of this store ask for no sync.
@@ -128,19 +128,19 @@ impl ReadableStore {
     }
 
     /// `None` if tails read everything that is committed in this process.
-    pub(super) fn end_for_tails(&self) -> Option<Arc<dyn FollowLog>> {
+    pub(super) fn end_for_tails(&self) -> Option<Arc<dyn ScanEnd>> {
         self.syncing_end().map(|end| Arc::new(end) as _).or_else(|| self.end_for_reads())
     }
 
     /// The same for reads that follow the flush mode of the writer, as the queues do.
-    pub(super) fn end_for_reads(&self) -> Option<Arc<dyn FollowLog>> {
+    pub(super) fn end_for_reads(&self) -> Option<Arc<dyn ScanEnd>> {
         match &self.written_by {
             WrittenBy::ThisProcess(writer) if writer.options.reads_only_durable() => {
                 Some(Arc::new(DurableHere(self.log.durable().clone())))
             }
             WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => None,
-            WrittenBy::OtherProcess(follower) => {
-                Some(Arc::new(TailLimit(Arc::clone(&follower.of_log))))
+            WrittenBy::OtherProcess(watched) => {
+                Some(Arc::new(TailLimit(Arc::clone(&watched.of_log))))
             }
         }
     }

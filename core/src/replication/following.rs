@@ -25,7 +25,7 @@ type Answers = Vec<(Request, Vec<u8>)>;
 
 /// What the master has said.
 #[derive(Debug, Default)]
-pub(super) struct Following {
+pub(super) struct MasterState {
     /// The last answer that was taken over, by the code of its request.
     taken: Mutex<OrderedMap<i64, Vec<u8>>>,
     /// The positions that wait for the log. The master has read them at a time when its log ended
@@ -33,7 +33,7 @@ pub(super) struct Following {
     positions: Mutex<Option<(Answers, Range<u64>)>>,
 }
 
-impl Following {
+impl MasterState {
     /// Asks the master, and takes over what has changed.
     pub(super) fn take_state(&self, parts: &ReplicationParts, master: &str) -> Result<()> {
         let ask = |request| ask(master, request, &Value::Null);

@@ -18,7 +18,7 @@ impl Lag {
 
     /// How old the newest message is that the copy has. 0 if it has them all. Call this each time
     /// that the copy has grown.
-    pub(super) fn look(&mut self, log_end: u64, copy_end: u64, now: Instant) -> Duration {
+    pub(super) fn update(&mut self, log_end: u64, copy_end: u64, now: Instant) -> Duration {
         if let Some((_, since)) = self.mark.take_if(|(end, _)| *end <= copy_end) {
             self.level = since;
         }
@@ -40,11 +40,11 @@ mod tests {
         let begin = Instant::now();
         let at = |seconds| begin + Duration::from_secs(seconds);
         let mut lag = Lag::new(begin);
-        assert_eq!(lag.look(100, 100, at(5)), Duration::ZERO);
-        assert_eq!(lag.look(200, 100, at(6)), Duration::from_secs(1));
-        assert_eq!(lag.look(300, 150, at(7)), Duration::from_secs(2));
+        assert_eq!(lag.update(100, 100, at(5)), Duration::ZERO);
+        assert_eq!(lag.update(200, 100, at(6)), Duration::from_secs(1));
+        assert_eq!(lag.update(300, 150, at(7)), Duration::from_secs(2));
         // At 6 seconds the log ended at 200.
-        assert_eq!(lag.look(400, 250, at(8)), Duration::from_secs(2));
-        assert_eq!(lag.look(400, 400, at(9)), Duration::ZERO);
+        assert_eq!(lag.update(400, 250, at(8)), Duration::from_secs(2));
+        assert_eq!(lag.update(400, 400, at(9)), Duration::ZERO);
     }
 }

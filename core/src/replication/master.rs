@@ -114,7 +114,7 @@ impl Senders {
                 address: slave.address,
                 end: PhysicalOffset::new(end),
                 lag_bytes: log_end.saturating_sub(end),
-                lag: slave.lag.lock().look(log_end, end, Instant::now()),
+                lag: slave.lag.lock().update(log_end, end, Instant::now()),
             }
         };
         slaves.iter().map(peer).collect()
@@ -219,7 +219,7 @@ impl Senders {
 
     fn take_report(&self, slave: &Slave, number: u64, end: u64) {
         slave.end.store(end, Ordering::Release);
-        slave.lag.lock().look(self.parts.log.committed().get(), end, Instant::now());
+        slave.lag.lock().update(self.parts.log.committed().get(), end, Instant::now());
         self.parts.copies.report(number, end);
         if self.parts.copies.are_needed() {
             self.parts.completions.wakeup();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cairnlog_log::internals::Caller;
 
-use super::following::Following;
+use super::following::MasterState;
 use super::master::Master;
 use super::own_log::ask_log;
 use super::parts::ReplicationParts;
@@ -41,7 +41,7 @@ pub(crate) struct Replication {
     role: Mutex<Role>,
     master: Mutex<Option<Serving>>,
     slave: Mutex<Option<(Slave, ServiceThread)>>,
-    following: Arc<Following>,
+    following: Arc<MasterState>,
     /// Shows the status to other processes.
     showing: OnceLock<ServiceThread>,
     /// Held while the role changes.

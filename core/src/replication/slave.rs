@@ -173,7 +173,7 @@ impl Copier {
                 address: None,
                 end: PhysicalOffset::new(master_end),
                 lag_bytes: master_end - log_end,
-                lag: state.lag.look(master_end, log_end, Instant::now()),
+                lag: state.lag.update(master_end, log_end, Instant::now()),
             }
         });
         (master, state.failure.clone())

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use super::following::Following;
+use super::following::MasterState;
 use super::incoming::{Incoming, Piece};
 use super::master::Senders;
 use super::slave::{Copied, Copier, Ended};
@@ -66,13 +66,13 @@ fn options(role: Role) -> StoreOptions {
 /// A slave that a test brings forward step by step, without a connection.
 pub(crate) struct ManualSlave {
     pub(crate) store: Store,
-    following: Following,
+    following: MasterState,
 }
 
 impl ManualSlave {
     pub(crate) fn new(store: Store, master: &Store) -> crate::Result<Self> {
         store.own_log().begin_at(master.master_parts().log.min_offset())?;
-        Ok(Self { store, following: Following::default() })
+        Ok(Self { store, following: MasterState::default() })
     }
 
     /// Copies the whole records before a physical offset.
@@ -384,7 +384,7 @@ fn a_slave_takes_no_position_that_its_log_does_not_justify() {
         let copier = Copier::new();
         connected(&master, &slave, &copier, || ()).unwrap();
         assert!(consumer.poll(1, PATIENCE).unwrap()[0].retry_after(Duration::ZERO).unwrap());
-        let following = Following::default();
+        let following = MasterState::default();
         let parts = slave.store.replication_parts();
         let ask = |request| Ok(master.store.replication_parts().answer(request)?.unwrap());
         following.take_answers(parts, ask, || Ok(master.store.max_offset().get())).unwrap();

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use cairnlog_log::RemovedFiles;
-use cairnlog_log::internals::{Caller, Followed, Removal};
+use cairnlog_log::internals::{Caller, FollowerProgress, Removal};
 
 use super::CleanerParts;
 use super::age::NewestTime;
@@ -18,7 +18,7 @@ use super::moving::Move;
 use super::need::NeedEstimate;
 use super::room::{self, HeldFiles};
 use super::unconsumed::Unconsumed;
-use crate::delivery::read::Follower;
+use crate::delivery::read::WatchedStore;
 use crate::files::lock::mark_removal;
 use crate::files::mapped::MappedFile;
 use crate::files::space::{Pressure, SpaceAccount};
@@ -63,7 +63,7 @@ pub(crate) struct Cleaner {
     /// The end of the log when the store was opened.
     opened_at: u64,
     /// In a shared store, this process has a second mapping of each file.
-    follower: OnceLock<Weak<Follower>>,
+    watched: OnceLock<Weak<WatchedStore>>,
 }
 
 /// Why the cleaner looks for files to remove.
@@ -87,13 +87,13 @@ impl Cleaner {
             parts,
             state: Mutex::default(),
             closed: AtomicBool::new(false),
-            follower: OnceLock::new(),
+            watched: OnceLock::new(),
         }
     }
 
-    /// Lets a follower unmap each file at its removal. The next move needs that disk space.
-    pub(crate) fn tell(&self, follower: &Arc<Follower>) {
-        self.follower.get_or_init(|| Arc::downgrade(follower));
+    /// Lets a reader unmap each file at its removal. The next move needs that disk space.
+    pub(crate) fn tell(&self, watched: &Arc<WatchedStore>) {
+        self.watched.get_or_init(|| Arc::downgrade(watched));
     }
 
     /// Stops the cleaner. When this returns, no file is removed any more. A disk that is completely
@@ -275,9 +275,9 @@ impl Cleaner {
     /// counts.
     pub(super) fn have_names_passed(&self) -> Option<bool> {
         match self.parts.writer.log.oldest_followed()? {
-            Followed::ByNobody => None,
-            Followed::Passed => Some(true),
-            Followed::Needed(_) => Some(false),
+            FollowerProgress::ByNobody => None,
+            FollowerProgress::Passed => Some(true),
+            FollowerProgress::Needed(_) => Some(false),
         }
     }
 
@@ -560,7 +560,7 @@ impl Cleaner {
         let bytes = file.size_bytes();
         state.held.remove_file(&self.parts.writer, file, |file| {
             self.parts.writer.log.remover().remove(file)?;
-            self.follower.get().and_then(Weak::upgrade).inspect(|follower| follower.list_now());
+            self.watched.get().and_then(Weak::upgrade).inspect(|watched| watched.list_now());
             Ok(())
         })?;
         Ok(bytes)

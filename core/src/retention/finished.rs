@@ -21,7 +21,7 @@ use crate::files::space::Room;
 use crate::runtime::error::Result;
 
 /// After a change, the next look at the later files waits this many times as long as the last took.
-const PAUSE_PER_LOOK: u64 = 50;
+const PAUSE_PER_CHECK: u64 = 50;
 /// Without a change, it waits this long for each whole file of live bytes. Messages can expire.
 const PAUSE_PER_LIVE_FILE_MS: u64 = 5000;
 
@@ -121,7 +121,7 @@ impl MoveEstimate {
             };
             let took_ms = parts.writer.clock.monotonic_ms().saturating_sub(now_ms);
             let longest_ms = live.total().bytes() / file.size_bytes() * PAUSE_PER_LIVE_FILE_MS;
-            let shortest_ms = longest_ms.min(took_ms * PAUSE_PER_LOOK);
+            let shortest_ms = longest_ms.min(took_ms * PAUSE_PER_CHECK);
             // Workers that wait for space get it soon after results have expired.
             let longest_ms = if room_bytes.is_some() { shortest_ms } else { longest_ms };
             self.next_ms = now_ms + shortest_ms..now_ms + longest_ms;

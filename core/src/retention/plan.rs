@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use cairnlog_log::internals::{Followed, followed_before};
+use cairnlog_log::internals::{FollowerProgress, followed_before};
 
 use super::RetentionRules;
 use super::age::NewestTime;
@@ -42,9 +42,9 @@ pub(crate) fn removable_files(
         Ok::<_, Error>(if rules.keeps_jobs {
             file.end() <= first_unfinished
                 && (!rules.only_for_room || needs_room(file))
-                && !matches!(followed()?, Followed::Needed(_))
+                && !matches!(followed()?, FollowerProgress::Needed(_))
         } else {
-            rules.behind_followers && matches!(followed()?, Followed::Passed)
+            rules.behind_followers && matches!(followed()?, FollowerProgress::Passed)
                 || rules.is_due(log, &clock_steps, &mut newest, [file, next], || false)
         })
     };

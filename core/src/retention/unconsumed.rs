@@ -10,7 +10,7 @@ use crate::runtime::error::Result;
 /// A worker has this long to start.
 const PATIENCE_MS: i64 = 60_000;
 /// The time between two looks at all queues.
-const LOOK_AGAIN_MS: u64 = 10_000;
+const RECHECK_MS: u64 = 10_000;
 /// So many messages at the beginning of a queue tell whether it has jobs that wait.
 const SAMPLES: usize = 16;
 /// The most topics that one look names.
@@ -31,7 +31,7 @@ impl Unconsumed {
         if now_ms < self.next_ms {
             return Ok(());
         }
-        self.next_ms = now_ms + LOOK_AGAIN_MS;
+        self.next_ms = now_ms + RECHECK_MS;
         let mut waiting = OrderedMap::<String, u64>::new();
         for claim in claims(&queued.claims_before(u64::MAX)?) {
             if has_waiting_job(queued, claim) {

@@ -3,8 +3,9 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use cairnlog_log::bindings::Input;
 use cairnlog_log::internals::{Appends, Caller, Placement};
-use cairnlog_log::{AppendFuture, CompletionSink, Compression, Input, Pending};
+use cairnlog_log::{AppendFuture, CompletionSink, Compression, Pending};
 
 use super::Store;
 use super::queue_appender::QueueAppender;

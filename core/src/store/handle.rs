@@ -3,7 +3,8 @@
 use std::ops::{Deref, Range};
 use std::time::Duration;
 
-use cairnlog_log::{FirstMessage, MessageView, Scan, Sink};
+use cairnlog_log::bindings::{FirstMessage, ReadInto};
+use cairnlog_log::{MessageView, Scan};
 
 use super::Store;
 use crate::delivery::delay::{DelayQuery, DelayedMessages};
@@ -42,14 +43,14 @@ impl Deref for StoreHandle {
 /// A queue or a whole topic that C or Java follows.
 #[doc(hidden)]
 #[derive(Debug)]
-pub enum Following {
+pub enum AnyTail {
     /// A queue, with queue offsets.
     Queue(Tail),
     /// All queues of a topic, with physical offsets.
     Topic(Scan),
 }
 
-impl Following {
+impl AnyTail {
     /// The offset after the last returned message.
     #[must_use]
     pub fn offset(&self) -> i64 {
@@ -81,7 +82,7 @@ impl Following {
         timeout: Duration,
     ) -> Result<()> {
         if let Self::Topic(scan) = self {
-            let sink = Sink::Views { views: messages, max };
+            let sink = ReadInto::Views { views: messages, max };
             return scan.read_ahead(FirstMessage::Wait(timeout), usize::MAX, sink).map(drop);
         }
         messages.clear();
@@ -118,8 +119,8 @@ impl StoreHandle {
     /// # Errors
     ///
     /// Those of [`ReadableStore::follow`].
-    pub fn follow(&self, topic: &str, from: PhysicalOffset, filter: Filter) -> Result<Following> {
-        ReadableStore::follow(self, topic, from, filter).map(Following::Topic)
+    pub fn follow(&self, topic: &str, from: PhysicalOffset, filter: Filter) -> Result<AnyTail> {
+        ReadableStore::follow(self, topic, from, filter).map(AnyTail::Topic)
     }
 
     /// The store, for a call that only a writer has.

@@ -4,8 +4,9 @@
 
 use std::ops::Range;
 
+use cairnlog_log::Pending;
+use cairnlog_log::bindings::Input;
 use cairnlog_log::internals::{Appends, Caller, MAX_CONTENT_BYTES, StoredBody};
-use cairnlog_log::{Input, Pending};
 
 use super::Store;
 use super::kind::Kind;

@@ -1,15 +1,16 @@
 //! The wall clock is set to another time, either while the store is open or while it is closed.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use super::retention::{HOUR_MS, THIRD, fill_files, removed};
 use super::scene::{Scene, fill, wait_for_queues};
+use crate::bindings::Condition;
 use crate::files::clock::Clock;
 use crate::{
-    Condition, ConsumerOptions, DelayQuery, FlushMode, Message, ReadRequest, StartFrom, Status,
-    Store, TimeBoundary,
+    ConsumerOptions, DelayQuery, FlushMode, Message, ReadRequest, StartFrom, Status, Store,
+    TimeBoundary,
 };
 
 const DAY_MS: i64 = 24 * HOUR_MS;
@@ -466,49 +467,18 @@ fn a_time_in_seconds_is_refused() {
     check(scene.clock.wall_ms(), false);
 }
 
-/// Calls a function for each warning of a thread.
-struct OnWarning<F>(F);
-
-/// Runs `work`, and calls `warned` for each warning of this thread.
-pub(super) fn on_warning<T>(
-    warned: impl Fn() + Send + Sync + 'static,
-    work: impl FnOnce() -> T,
-) -> T {
-    // While there is only one subscriber, `tracing` asks that of the thread which first comes to a
-    // warning. If this is the thread of another test, it turns the warning off for all.
-    static SECOND: OnceLock<tracing::Dispatch> = OnceLock::new();
-    SECOND.get_or_init(|| tracing::Dispatch::new(OnWarning(|| ())));
-    tracing::subscriber::with_default(OnWarning(warned), work)
-}
-
-impl<F: Fn() + Send + Sync + 'static> tracing::Subscriber for OnWarning<F> {
-    fn enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {
-        *metadata.level() <= tracing::Level::WARN
-    }
-    fn new_span(&self, _: &tracing::span::Attributes<'_>) -> tracing::span::Id {
-        tracing::span::Id::from_u64(1)
-    }
-    fn record(&self, _: &tracing::span::Id, _: &tracing::span::Record<'_>) {}
-    fn record_follows_from(&self, _: &tracing::span::Id, _: &tracing::span::Id) {}
-    fn event(&self, _: &tracing::Event<'_>) {
-        (self.0)();
-    }
-    fn enter(&self, _: &tracing::span::Id) {}
-    fn exit(&self, _: &tracing::span::Id) {}
-}
-
 #[test]
 fn a_clock_step_is_logged_once() {
     let scene = super::retention::scene();
     let store = scene.open().unwrap();
     fill_files(&store, 2);
     let warnings = Arc::new(AtomicUsize::new(0));
-    let look = || {
+    let warnings_after_work = || {
         let counter = Arc::clone(&warnings);
-        let count = move || {
+        let count = move |_| {
             counter.fetch_add(1, Ordering::SeqCst);
         };
-        on_warning(count, || {
+        super::warnings::on_warning(count, || {
             for _ in 0..3 {
                 store.remove_expired().unwrap();
                 store.append(&Message::new("t", b"x")).unwrap();
@@ -516,10 +486,10 @@ fn a_clock_step_is_logged_once() {
         });
         warnings.load(Ordering::SeqCst)
     };
-    assert_eq!(look(), 0);
+    assert_eq!(warnings_after_work(), 0);
     for (step, logged) in [(-HOUR_MS, 1), (HOUR_MS, 2), (500, 2), (-DAY_MS, 3)] {
         scene.clock.set_wall_by(step);
-        assert_eq!(look(), logged, "{step}");
+        assert_eq!(warnings_after_work(), logged, "{step}");
     }
 }
 

@@ -7,7 +7,7 @@ use super::PATIENCE;
 use super::fault_disk::{Call, FaultDisk, Hits};
 use super::impossible::log_of;
 use super::scene::{SEGMENT, Scene, fill};
-use crate::indexes::consume_queue::{ConsumeQueues, DecodedUnit, FollowedLog};
+use crate::indexes::consume_queue::{ConsumeQueues, DecodedUnit, WatchedLogBounds};
 use crate::sys::disk::Access;
 use crate::{
     Filter, FlushMode, LogReader, Message, QueueOffset, ReadOutcome, ReadRequest, Status, Store,
@@ -16,7 +16,7 @@ use crate::{
 
 struct Whole;
 
-impl FollowedLog for Whole {
+impl WatchedLogBounds for Whole {
     fn min(&self) -> u64 {
         0
     }

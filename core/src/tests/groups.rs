@@ -4,9 +4,9 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use super::PATIENCE;
-use super::clocks::on_warning;
 use super::job_succession::from_last;
 use super::scene::Scene;
+use super::warnings::on_warning;
 use crate::{
     ConsumeStatus, Consumer, ConsumerOptions, Delivery, Filter, FlushMode, Message, PushOptions,
     QueueOffset, StartFrom, Store,
@@ -25,7 +25,7 @@ fn a_log_callback_can_ask_for_groups() {
     store.append(&Message::new("t", b"skipped")).unwrap();
     let asked = Arc::clone(&store);
     let (warned, is_warned) = mpsc::channel();
-    let ask = move || warned.send(asked.groups().unwrap()).unwrap();
+    let ask = move |_| warned.send(asked.groups().unwrap()).unwrap();
     on_warning(ask, || {
         store.consumer("g", from_last()).unwrap();
     });
@@ -55,7 +55,7 @@ fn a_listener_can_close_the_store() {
     let own = Arc::downgrade(&store);
     let listener = move |_: &[Delivery]| {
         let (warned, is_warned) = mpsc::channel();
-        let warn = move || warned.send(()).unwrap();
+        let warn = move |_| warned.send(()).unwrap();
         on_warning(warn, || own.upgrade().unwrap().close().unwrap());
         closed.send(is_warned.try_iter().count()).unwrap();
         ConsumeStatus::Success

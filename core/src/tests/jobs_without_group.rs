@@ -7,8 +7,9 @@ use super::job_retention::{append, files, finish_files, join, scene, sorted, wor
 use super::job_succession::{defaults, live_a_while};
 use super::retention::THIRD;
 use super::scene::{OpenShared, Scene};
+use crate::bindings::{JobChange, JobQuery};
 use crate::shared::{Call, NEXT_LOSS};
-use crate::{Filter, FlushMode, JobChange, JobQuery, JobSet, JobState, Message, Status, Store};
+use crate::{Filter, FlushMode, JobSet, JobState, Message, Status, Store};
 
 fn ready() -> JobQuery<'static> {
     JobQuery::new(JobQuery::NO_GROUP, "t", JobSet::Ready)

@@ -164,7 +164,7 @@ fn a_reader_answers_as_the_writer_when_files_change() {
                 dispatch(&store, end..end + count);
                 end += count;
                 if !shows_position && turn == changes.len() - 1 {
-                    reader.follower.list_now();
+                    reader.watched.list_now();
                 }
                 assert_same_answers(&store, &reader);
             }
@@ -172,7 +172,7 @@ fn a_reader_answers_as_the_writer_when_files_change() {
         store.flush().unwrap();
         store.flush_queues().unwrap();
         assert!(store.remove_before(store.max_offset()).unwrap().files > 3);
-        reader.follower.list_now();
+        reader.watched.list_now();
         assert_same_answers(&store, &reader);
     }
 }

@@ -45,7 +45,7 @@ fn in_both_stores(test: impl Fn(&Scene, &Store)) {
 fn watch(scene: &Scene, store: &Store, time_ms: u64) -> Vec<String> {
     let before = scene.clock.now();
     pass(scene, time_ms);
-    warnings_of(|| store.group_states().look_at_long_jobs(&(before..scene.clock.now()))).1
+    warnings_of(|| store.group_states().check_long_jobs(&(before..scene.clock.now()))).1
 }
 
 #[test]

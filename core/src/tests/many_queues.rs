@@ -1,13 +1,11 @@
 //! Costs that must not grow faster than the number of topics and queues. A store can have 100,000.
 
 use std::fs;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::clocks::on_warning;
 use super::fault_disk::{Call, Hits};
 use super::impossible::log_of;
 use super::scene::{Scene, snapshot, wait_for_queues};
+use super::warnings::warnings_of;
 use crate::opening::Environment;
 use crate::{ConsumerOptions, Filter, FlushMode, Message, StartFrom, Store, Topics};
 
@@ -21,13 +19,7 @@ fn fill(store: &Store, queues: i32) {
 
 /// Returns the number of warnings that this thread logs meanwhile.
 fn warnings(run: impl FnOnce()) -> usize {
-    let count = Arc::new(AtomicUsize::new(0));
-    let counter = Arc::clone(&count);
-    let subscriber = move || {
-        counter.fetch_add(1, Ordering::SeqCst);
-    };
-    on_warning(subscriber, run);
-    count.load(Ordering::SeqCst)
+    warnings_of(run).1.len()
 }
 
 /// A scene with more queues than open files, in which only the test syncs queues.

@@ -538,7 +538,7 @@ fn a_scan_from_the_end_of_the_last_removed_message_has_missed_nothing() {
         let mut running = store.scan(ends[5]).unwrap();
         assert_eq!(store.remove_before(starts[6]).unwrap(), removed(2));
         assert_eq!(running.next().unwrap().unwrap().physical_offset(), starts[6]);
-        reader.follower.list_now();
+        reader.watched.list_now();
         let killed = scene.copy();
         let later_reader = Store::open_reader(killed.path(), &scene.options).unwrap();
         for log in [&*store, &*reader, &*later_reader, &*killed.open().unwrap()] {

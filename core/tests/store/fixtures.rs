@@ -142,7 +142,7 @@ fn assert_record(view: &MessageView, record: &Value, at: &str) {
 }
 
 /// Returns the messages, blanks and errors of a log.
-fn look(path: &Path) -> (Vec<MessageView>, Vec<(u64, u32)>, Vec<cairnlog::Error>) {
+fn read_entries(path: &Path) -> (Vec<MessageView>, Vec<(u64, u32)>, Vec<cairnlog::Error>) {
     let reader = LogReader::open(path).unwrap();
     let mut messages = Vec::new();
     let mut blanks = Vec::new();
@@ -163,7 +163,7 @@ fn look(path: &Path) -> (Vec<MessageView>, Vec<(u64, u32)>, Vec<cairnlog::Error>
 fn every_field_of_every_record_is_as_rocketmq_reads_it() {
     let mut records = 0;
     for fixture in fixtures().iter().filter(|fixture| !fixture.is_empty()) {
-        let (messages, blanks, errors) = look(&fixture.path.join("store"));
+        let (messages, blanks, errors) = read_entries(&fixture.path.join("store"));
         let expected: Vec<_> = fixture
             .records()
             .iter()
@@ -275,7 +275,7 @@ fn appending_goes_on_where_rocketmq_left_off() {
         assert!(refused.len() <= 3, "{name}: {refused:?}");
         store.close().unwrap();
 
-        let (messages, _, errors) = look(directory.path());
+        let (messages, _, errors) = read_entries(directory.path());
         assert!(errors.is_empty(), "{name}: {errors:?}");
         let (old, new): (Vec<_>, Vec<_>) =
             messages.iter().partition(|view| view.physical_offset() < end);

@@ -3,9 +3,10 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use cairnlog::bindings::{JobOutcome, JobReport};
 use cairnlog::{
-    ConsumerOffsets, ConsumerOptions, Filter, JobOutcome, JobReport, JobSet, JobState, Message,
-    QueueOffset, Status, Store, StoreOptions,
+    ConsumerOffsets, ConsumerOptions, Filter, JobSet, JobState, Message, QueueOffset, Status,
+    Store, StoreOptions,
 };
 
 use crate::attempts::{join, next, ready};

@@ -3,9 +3,10 @@
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
+use cairnlog::bindings::{ListenerLoop, OverdueCall};
 use cairnlog::{
-    ConsumeStatus, ConsumerOptions, Delivery, ListenerLoop, Message, OverdueCall, PROPERTY_ERROR,
-    PushOptions, StartFrom, Store,
+    ConsumeStatus, ConsumerOptions, Delivery, Message, PROPERTY_ERROR, PushOptions, StartFrom,
+    Store,
 };
 use parking_lot::RwLock;
 

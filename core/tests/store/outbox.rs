@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairnlog::SqlValue::{Integer, Null, Text};
+use cairnlog::bindings::RelayStop;
 use cairnlog::{
-    Dialect, Error, JobState, Message, Outbox, Preset, RelayStop, Row, SqlValue, Statement, Status,
-    Store, StoreOptions,
+    Dialect, Error, JobState, Message, Outbox, Preset, Row, SqlValue, Statement, Status, Store,
+    StoreOptions,
 };
 
 use crate::common::{patient_options, wait_until};

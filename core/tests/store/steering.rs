@@ -5,9 +5,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use cairnlog::JobSet::{Dead, Ready, Retrying, Running, Scheduled};
+use cairnlog::bindings::Condition;
 use cairnlog::{
-    Condition, ConsumeOrder, Consumer, ConsumerOptions, Delivery, Filter, JobSet, JobState,
-    Message, Preset, Status, Store, StoreOptions,
+    ConsumeOrder, Consumer, ConsumerOptions, Delivery, Filter, JobSet, JobState, Message, Preset,
+    Status, Store, StoreOptions,
 };
 
 use crate::common::{LONG, patient_options, wait_until};

@@ -3,10 +3,10 @@
 use std::ops::{Deref, Range};
 use std::time::Duration;
 
+use cairnlog_log::bindings::{FirstMessage, ReadInto};
 use cairnlog_log::runtime::error::read_only;
 use cairnlog_log::{
-    FirstMessage, Log, MessageView, Metrics, PhysicalOffset, ReadOnlyLog, ReadableLog, Result,
-    Scan, Sink,
+    Log, MessageView, Metrics, PhysicalOffset, ReadOnlyLog, ReadableLog, Result, Scan,
 };
 
 pub(crate) enum StoreHandle {
@@ -48,11 +48,11 @@ impl StoreHandle {
 }
 
 /// What a cursor reads. The engine can also follow a queue.
-pub(crate) enum Following {
+pub(crate) enum AnyTail {
     Topic(Scan),
 }
 
-impl Following {
+impl AnyTail {
     pub(crate) fn offset(&self) -> i64 {
         let Self::Topic(scan) = self;
         scan.offset().to_i64()
@@ -70,7 +70,7 @@ impl Following {
         timeout: Duration,
     ) -> Result<()> {
         let Self::Topic(scan) = self;
-        let sink = Sink::Views { views: messages, max };
+        let sink = ReadInto::Views { views: messages, max };
         scan.read_ahead(FirstMessage::Wait(timeout), usize::MAX, sink).map(drop)
     }
 }

@@ -12,7 +12,13 @@ extern crate self as engine;
 mod handle;
 
 pub use cairnlog_log::{Log as Store, *};
-pub(crate) use handle::{Following, StoreHandle};
+
+/// The log's names for bindings, and the small library's own handles.
+pub mod bindings {
+    pub use cairnlog_log::bindings::*;
+
+    pub(crate) use crate::handle::{AnyTail, StoreHandle};
+}
 
 #[macro_use]
 #[path = "../../src/boundary.rs"]

@@ -6,7 +6,8 @@
 use std::fs::read_to_string;
 
 use crate::common::{Number, compare_or_bless, read_outcomes, root_directory, statuses, wrap};
-use engine::{ConsumerOptions, OptionInfo, PushOptions, StoreOptions};
+use engine::bindings::OptionInfo;
+use engine::{ConsumerOptions, PushOptions, StoreOptions};
 
 /// Replaces the line of each option. `line` gives its beginning, by which it is found, and the
 /// rest. A new option gets a line after the option that it follows in the table.

@@ -41,19 +41,19 @@ pub(crate) struct Handle<T> {
 /// A store or a reader, and the scans that Java has begun in it.
 pub(crate) struct OpenStore {
     pub(crate) scans: KeptScans,
-    pub(crate) engine: cairnlog::StoreHandle,
+    pub(crate) engine: cairnlog::bindings::StoreHandle,
 }
 
-impl From<cairnlog::StoreHandle> for OpenStore {
-    fn from(engine: cairnlog::StoreHandle) -> Self {
+impl From<cairnlog::bindings::StoreHandle> for OpenStore {
+    fn from(engine: cairnlog::bindings::StoreHandle) -> Self {
         Self { scans: KeptScans::default(), engine }
     }
 }
 
 impl Deref for OpenStore {
-    type Target = cairnlog::StoreHandle;
+    type Target = cairnlog::bindings::StoreHandle;
 
-    fn deref(&self) -> &cairnlog::StoreHandle {
+    fn deref(&self) -> &cairnlog::bindings::StoreHandle {
         &self.engine
     }
 }

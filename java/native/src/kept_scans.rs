@@ -11,7 +11,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use cairnlog::{Error, PhysicalOffset, Result, SavePosition, Scan, Status};
+use cairnlog::bindings::SavePosition;
+use cairnlog::{Error, PhysicalOffset, Result, Scan, Status};
 use parking_lot::Mutex;
 
 /// The most scans that a store keeps. Those in a running call do not count.

@@ -1,6 +1,7 @@
 //! The native methods of the loop of a listener.
 
-use cairnlog::{ConsumeStatus, ListenerLoop, PushOptions};
+use cairnlog::bindings::ListenerLoop;
+use cairnlog::{ConsumeStatus, PushOptions};
 use jni::Env;
 use jni::objects::{JByteArray, JClass, JLongArray};
 use jni::sys::{jboolean, jint, jlong};

@@ -3,7 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::{Duration, UNIX_EPOCH};
 
-use cairnlog::{BatchEncoder, Compression, Due, Error, Message, Result, Status};
+use cairnlog::bindings::BatchEncoder;
+use cairnlog::{Compression, Due, Error, Message, Result, Status};
 use jni::Env;
 use jni::objects::{JByteArray, JClass};
 

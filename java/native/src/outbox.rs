@@ -1,6 +1,7 @@
 //! The native methods of outboxes. `io.cairnlog.SqlStatement` runs the statements.
 
-use cairnlog::{Outbox, Relay, RelayStop, Result, Row, SqlValue, Statement};
+use cairnlog::bindings::RelayStop;
+use cairnlog::{Outbox, Relay, Result, Row, SqlValue, Statement};
 use jni::Env;
 use jni::objects::{JByteArray, JClass};
 use jni::sys::jlong;

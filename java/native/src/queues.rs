@@ -1,8 +1,8 @@
 //! The native methods that read by queue, by key and by message id.
 
+use cairnlog::bindings::{AnyTail, FirstMessage, ReadInto};
 use cairnlog::{
-    Error, Filter, FirstMessage, Following, PhysicalOffset, QueueOffset, ReadRequest, Result, Sink,
-    Status, TimeBoundary,
+    Error, Filter, PhysicalOffset, QueueOffset, ReadRequest, Result, Status, TimeBoundary,
 };
 use jni::Env;
 use jni::objects::{JByteArray, JClass, JLongArray};
@@ -166,7 +166,7 @@ pub(crate) fn tail_open<'local>(
     let store = store.get()?;
     let tail = match queue_id {
         jint::MIN => store.follow(topic, PhysicalOffset::new(from.get()), filter)?,
-        queue_id => Following::Queue(store.tail(topic, queue_id, from, filter)?),
+        queue_id => AnyTail::Queue(store.tail(topic, queue_id, from, filter)?),
     };
     Ok(Handle::give(Mutex::new(Tail { following: tail, next: None })))
 }
@@ -179,9 +179,9 @@ pub(crate) fn tail_next<'local>(
 ) -> Outcome<JByteArray<'local>> {
     let mut tail = tail.lock()?;
     let mut messages: Vec<_> = tail.next_now()?.into_iter().collect();
-    if let Following::Topic(scan) = &mut tail.following {
+    if let AnyTail::Topic(scan) = &mut tail.following {
         let mut further = Vec::new();
-        let sink = Sink::Views { views: &mut further, max: MAX_TAIL_MESSAGES - 1 };
+        let sink = ReadInto::Views { views: &mut further, max: MAX_TAIL_MESSAGES - 1 };
         scan.read_ahead(FirstMessage::AlreadyRead, window(window_bytes), sink)?;
         messages.append(&mut further);
     } else {
@@ -215,5 +215,5 @@ pub(crate) fn tail_is_queue_lost<'local>(
     _class: JClass<'local>,
     tail: TailHandle,
 ) -> Outcome<bool> {
-    Ok(matches!(&tail.lock()?.following, Following::Queue(tail) if tail.is_queue_lost()))
+    Ok(matches!(&tail.lock()?.following, AnyTail::Queue(tail) if tail.is_queue_lost()))
 }

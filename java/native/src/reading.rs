@@ -284,7 +284,7 @@ pub(crate) fn content_of<'local>(
     offset: jlong,
 ) -> Outcome<JByteArray<'local>> {
     let body = env.convert_byte_array(&body)?;
-    let content = cairnlog::content_of(&body, sys_flag, physical_offset(offset)?)?;
+    let content = cairnlog::bindings::content_of(&body, sys_flag, physical_offset(offset)?)?;
     Ok(env.byte_array_from_slice(&content)?)
 }
 

@@ -7,10 +7,8 @@
 
 use std::ops::Range;
 
-use cairnlog::{
-    BorrowedMessage, Error, Filled, FirstMessage, Following, MessageView, Place, RecordView,
-    Result, Scan, Sink, Status,
-};
+use cairnlog::bindings::{AnyTail, BorrowedMessage, Filled, FirstMessage, Place, ReadInto};
+use cairnlog::{Error, MessageView, RecordView, Result, Scan, Status};
 use jni::EnvUnowned;
 use jni::objects::JClass;
 use jni::sys::jint;
@@ -149,7 +147,7 @@ impl<'a> Filling<'a> {
             }
             is_copied
         };
-        let filled = scan.read_ahead(first, window_bytes, Sink::Function(&mut copy))?;
+        let filled = scan.read_ahead(first, window_bytes, ReadInto::Function(&mut copy))?;
         Ok((Stop::of(scan, filled), refused))
     }
 
@@ -213,7 +211,7 @@ impl<'a> Filling<'a> {
 
 /// A reader that follows a queue or a topic.
 pub(crate) struct Tail {
-    pub(crate) following: Following,
+    pub(crate) following: AnyTail,
     /// A message that was read, and that Java has not got yet.
     pub(crate) next: Option<MessageView>,
 }
@@ -230,8 +228,8 @@ impl TailHandle {
 impl Tail {
     pub(crate) fn offset(&self) -> i64 {
         match (&self.next, &self.following) {
-            (Some(next), Following::Queue(tail)) => tail.offset_of(next).to_i64(),
-            (Some(next), Following::Topic(_)) => next.physical_offset().to_i64(),
+            (Some(next), AnyTail::Queue(tail)) => tail.offset_of(next).to_i64(),
+            (Some(next), AnyTail::Topic(_)) => next.physical_offset().to_i64(),
             (None, following) => following.offset(),
         }
     }
@@ -249,13 +247,13 @@ impl Tail {
                 return Ok(Stop::AtLimit);
             }
             self.next = None;
-            if let Following::Topic(scan) = &mut self.following {
+            if let AnyTail::Topic(scan) = &mut self.following {
                 let (stop, refused) = filling.put_scanned(scan, window_bytes)?;
                 self.next = refused;
                 return Ok(stop);
             }
             match self.following.next_now() {
-                Ok(None) if matches!(&self.following, Following::Queue(it) if it.awaits_sync()) => {
+                Ok(None) if matches!(&self.following, AnyTail::Queue(it) if it.awaits_sync()) => {
                     return Ok(Stop::AwaitsSync);
                 }
                 Ok(None) => return Ok(Stop::AtEnd),

@@ -3,9 +3,9 @@
 
 use std::ops::Range;
 
+use cairnlog::bindings::{BorrowedMessage, CopiedRecord, FirstMessage, ReadInto};
 use cairnlog::{
-    BorrowedMessage, CopiedRecord, Error, FirstMessage, MessageView, OnDamage, PhysicalOffset,
-    ReadableStore, Result, Scan, ScanOptions, Sink, Status,
+    Error, MessageView, OnDamage, PhysicalOffset, ReadableStore, Result, Scan, ScanOptions, Status,
 };
 use jni::Env;
 use jni::objects::{JByteArray, JClass, JLongArray};
@@ -201,7 +201,7 @@ pub(crate) fn store_scan_batch<'local>(
 ) -> Outcome<JByteArray<'local>> {
     let mut messages = Vec::new();
     let progress = continue_scan(env, &store, &request, from, &mut |scan| {
-        let sink = Sink::Views { views: &mut messages, max: MAX_BATCH_MESSAGES };
+        let sink = ReadInto::Views { views: &mut messages, max: MAX_BATCH_MESSAGES };
         let filled = scan.read_ahead(FirstMessage::AlreadyRead, window(window_bytes), sink)?;
         Ok(Stop::of(scan, filled))
     })?;
@@ -229,7 +229,7 @@ pub(crate) fn store_scan_unpacked<'local>(
             true
         };
         let filled =
-            scan.read_ahead(FirstMessage::Search, window_bytes, Sink::Function(&mut copy))?;
+            scan.read_ahead(FirstMessage::Search, window_bytes, ReadInto::Function(&mut copy))?;
         Ok(Stop::of(scan, filled))
     })?;
     let size = writer.as_slice().len();

@@ -95,7 +95,7 @@ pub(crate) fn store_open<'local>(
     let open = if is_for_jobs { Store::open_for_jobs } else { Store::open };
     let store = open(&path, &options)?;
     tracing::debug!(path = %store.path().display(), "opened a store for Java");
-    Ok(StoreHandle::give(cairnlog::StoreHandle::Store(store).into()))
+    Ok(StoreHandle::give(cairnlog::bindings::StoreHandle::Store(store).into()))
 }
 
 pub(crate) fn store_open_reader<'local>(
@@ -106,7 +106,7 @@ pub(crate) fn store_open_reader<'local>(
     let request = env.convert_byte_array(&request)?;
     let (path, options) = read_open_request(&request)?;
     let reader = Store::open_reader(path, &options)?;
-    Ok(StoreHandle::give(cairnlog::StoreHandle::Reader(reader).into()))
+    Ok(StoreHandle::give(cairnlog::bindings::StoreHandle::Reader(reader).into()))
 }
 
 pub(crate) fn store_close<'local>(
@@ -115,7 +115,7 @@ pub(crate) fn store_close<'local>(
     store: StoreHandle,
 ) -> Outcome<()> {
     match &store.get()?.engine {
-        cairnlog::StoreHandle::Store(store) => store.close_without_waiting()?,
+        cairnlog::bindings::StoreHandle::Store(store) => store.close_without_waiting()?,
         reader => reader.close()?,
     }
     Ok(())

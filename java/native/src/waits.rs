@@ -20,7 +20,7 @@ use crate::handle::{Handle, StoreHandle};
 use crate::values::{queue_offset, text};
 
 /// When Java looks again if nothing can wake it, as in a fenced store or during a failover.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const RECHECK: Duration = Duration::from_millis(100);
 
 /// Polls a future, also after it was ready. The output is false if it can never succeed.
 type Polling = dyn FnMut(&mut Context<'_>) -> Poll<Result<bool>> + Send;
@@ -82,7 +82,7 @@ pub(crate) fn wait_poll<'local>(
     let waker = Waker::from(Arc::new(Token(token.cast_unsigned())));
     let sleep = match wait.poll.lock()(&mut Context::from_waker(&waker))? {
         Poll::Ready(true) => Duration::ZERO,
-        Poll::Ready(false) => LOOK_AGAIN,
+        Poll::Ready(false) => RECHECK,
         Poll::Pending => {
             wait.due.map_or(Duration::MAX, |due| due.saturating_duration_since(Instant::now()))
         }

@@ -7,9 +7,8 @@ mod columns;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cairnlog::{
-    BorrowedMessage, Error, FirstMessage, PROPERTY_TAGS, RecordView, Result, Scan, Sink, Status,
-};
+use cairnlog::bindings::{BorrowedMessage, FirstMessage, ReadInto};
+use cairnlog::{Error, PROPERTY_TAGS, RecordView, Result, Scan, Status};
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
 use smallvec::SmallVec;
@@ -146,7 +145,7 @@ impl Batches for Messages {
             };
             let first = FirstMessage::Wait(Duration::ZERO);
             let known = self.scan.skipped().len();
-            let read = self.scan.read_ahead(first, usize::MAX, Sink::Function(&mut add));
+            let read = self.scan.read_ahead(first, usize::MAX, ReadInto::Function(&mut add));
             self.skipped.add(&self.scan, known);
             if read?.count == 0 {
                 break;

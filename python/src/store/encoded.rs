@@ -1,6 +1,7 @@
 //! Appends batches, which are encoded already or are a list of messages.
 
-use cairnlog::{ANY_QUEUE, BatchEncoder, Compression, EncodedBatch, Input, QueueOffset, Store};
+use cairnlog::bindings::{BatchEncoder, Input};
+use cairnlog::{ANY_QUEUE, Compression, EncodedBatch, QueueOffset, Store};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyMapping, PyMemoryView, PyString};

@@ -83,7 +83,7 @@ impl Store {
             PolledResult::Finished(result) => (result, None, 0.0),
             PolledResult::Unfinished(wait) => {
                 let due = wait.due().saturating_duration_since(Instant::now());
-                (None, Some(Wait::to_look(wait)), due.as_secs_f64())
+                (None, Some(Wait::ignoring_result(wait)), due.as_secs_f64())
             }
         })
     }

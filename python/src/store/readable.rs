@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use cairnlog::{DelayQuery, PhysicalOffset, QueueOffset, ReadRequest, ScanOptions, TailRules};
+use cairnlog::bindings::TailRules;
+use cairnlog::{DelayQuery, PhysicalOffset, QueueOffset, ReadRequest, ScanOptions};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 
@@ -378,7 +379,7 @@ impl ReadableStore {
     fn _message(&self, py: Python<'_>, topic: &str, queue_id: i32, offset: u64) -> PyResult<Wait> {
         let offset = read::queue_offset(py, offset)?;
         let wait = || self.opened.wait_message_async(topic, queue_id, offset);
-        Ok(Wait::to_look(blocking::run(py, wait).or_raise(py)?))
+        Ok(Wait::ignoring_result(blocking::run(py, wait).or_raise(py)?))
     }
 
     /// The directory of the store.

@@ -514,7 +514,7 @@ impl Store {
     fn _dispatched(&self, py: Python<'_>, offset: u64) -> PyResult<Wait> {
         let end = PhysicalOffset::new(offset);
         let wait = blocking::run(py, || self.engine.wait_dispatched_async(end));
-        Ok(Wait::to_look(wait.or_raise(py)?))
+        Ok(Wait::ignoring_result(wait.or_raise(py)?))
     }
 
     #[doc = include_str!("consumer.txt")]

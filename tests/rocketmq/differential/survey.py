@@ -97,7 +97,7 @@ def ask_cairnlog(asked: Sequence[Asked], work: Path) -> dict[Path, Record]:
         )
         for one in asked
     ]
-    command = [str(built("cairnlog-test-writer")), "look"]
+    command = [str(built("cairnlog-test-writer")), "survey"]
     lines, code = _run(command, "\n".join(questions), work / "log-cairnlog", work)
     told = {Path(line["root"]): line for line in lines}
     for one in asked:

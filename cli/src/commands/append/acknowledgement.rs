@@ -37,7 +37,7 @@ struct State {
 }
 
 /// The number of bytes at the start of a file that [`has_acknowledgements`] reads.
-const LOOK_BYTES: u64 = 64 * 1024;
+const SAMPLE_BYTES: u64 = 64 * 1024;
 
 /// Checks that `--acks` may replace this file: it is empty or has only acknowledgements.
 pub(crate) fn check(path: &Path) -> Outcome {
@@ -75,7 +75,7 @@ fn is_stdout(path: &Path) -> bool {
 /// incomplete, for example after a crash.
 fn has_acknowledgements(path: &Path) -> io::Result<bool> {
     let mut begin = Vec::new();
-    File::open(path)?.take(LOOK_BYTES).read_to_end(&mut begin)?;
+    File::open(path)?.take(SAMPLE_BYTES).read_to_end(&mut begin)?;
     let is_number = |field: &[u8]| !field.is_empty() && field.iter().all(u8::is_ascii_digit);
     let is_line = |line: &[u8]| {
         let mut fields = line.split(|&byte| byte == b' ');

@@ -7,7 +7,8 @@ use std::path::Path;
 use std::sync::mpsc::sync_channel;
 use std::thread;
 
-use cairnlog::{Message, MessageCheck, StoreOptions};
+use cairnlog::bindings::MessageCheck;
+use cairnlog::{Message, StoreOptions};
 
 use super::CHUNKS_AHEAD;
 use super::copy::Kind;

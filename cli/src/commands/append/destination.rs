@@ -1,7 +1,8 @@
 //! The store to which the command appends. A store of the log alone gets queues at the first
 //! message that needs them, unless it would refuse that message.
 
-use cairnlog::{Message, MessageCheck, Store, StoreOptions};
+use cairnlog::bindings::MessageCheck;
+use cairnlog::{Message, Store, StoreOptions};
 use parking_lot::{RwLock, RwLockReadGuard};
 
 use super::copy::Kind;

@@ -47,7 +47,7 @@ use crate::{progress, threads};
 /// The most chunks that are read ahead.
 const CHUNKS_AHEAD: usize = 16;
 /// How often the main thread checks for Ctrl-C and updates the progress bar.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long the threads may take to write the last acknowledgements after Ctrl-C or a failure.
 const STOP_GRACE: Duration = Duration::from_secs(10);
 
@@ -275,7 +275,7 @@ fn wait_for(
     let mut deadline: Option<Instant> = None;
     while running > 0 {
         show();
-        match finished.recv_timeout(LOOK) {
+        match finished.recv_timeout(POLL_INTERVAL) {
             Ok(outcome) => {
                 running -= 1;
                 if outcome.is_err() {

@@ -9,7 +9,8 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::LazyLock;
 
-use cairnlog::{PROPERTY_DELAY, PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY, is_changed_by_delivery};
+use cairnlog::bindings::is_changed_by_delivery;
+use cairnlog::{PROPERTY_DELAY, PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY};
 use memchr::memmem::Finder;
 use serde::Deserialize;
 use serde::de::IgnoredAny;

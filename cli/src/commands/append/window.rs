@@ -8,7 +8,7 @@ use cairnlog::{Completion, CompletionSink};
 use parking_lot::{Condvar, Mutex};
 
 /// How often a waiting thread checks whether to stop.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// An append that is not acknowledged yet.
 #[derive(Debug, Clone, Copy)]
@@ -55,7 +55,7 @@ impl Window {
             if !goes_on() {
                 return None;
             }
-            self.freed.wait_for(&mut slots, LOOK);
+            self.freed.wait_for(&mut slots, POLL_INTERVAL);
         }
     }
 
@@ -74,7 +74,7 @@ impl Window {
     pub(crate) fn drain(&self, goes_on: impl Fn() -> bool) {
         let mut slots = self.slots.lock();
         while slots.free.len() < slots.in_flight.len() && goes_on() {
-            self.freed.wait_for(&mut slots, LOOK);
+            self.freed.wait_for(&mut slots, POLL_INTERVAL);
         }
     }
 }
@@ -89,12 +89,12 @@ pub(crate) enum Event {
 
 /// Passes completions to the acknowledging thread, so that the store's thread never waits for an
 /// output.
-pub(crate) struct Sink {
+pub(crate) struct AcknowledgingSink {
     pub(crate) window: Arc<Window>,
     pub(crate) events: Mutex<Sender<Event>>,
 }
 
-impl CompletionSink for Sink {
+impl CompletionSink for AcknowledgingSink {
     fn complete(&self, group: Vec<Completion>) {
         let events = self.events.lock();
         // The receiver is gone only if the command has given up.

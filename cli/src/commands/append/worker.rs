@@ -19,12 +19,12 @@ use super::destination::{Destination, refused};
 use super::input::{Chunk, Line};
 use super::message::{JsonMessage, Shared};
 use super::packs::Pack;
-use super::window::{Event, InFlight, Sink, Window};
+use super::window::{AcknowledgingSink, Event, InFlight, Window};
 use crate::arguments::Format;
 use crate::failure::{Failure, Outcome};
 
 /// How often a thread without input checks whether to stop.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a thread repeats an append while the store is busy.
 const BUSY_LIMIT: Duration = Duration::from_secs(10);
 /// The pause between two attempts.
@@ -91,7 +91,7 @@ impl Worker {
             let window = Window::new(self.inflight);
             let events = Mutex::new(self.events.clone());
             let sink: Arc<dyn CompletionSink> =
-                Arc::new(Sink { window: Arc::clone(&window), events });
+                Arc::new(AcknowledgingSink { window: Arc::clone(&window), events });
             Pipeline { window, sink }
         });
         let outcome = match self.pack.clone() {
@@ -197,7 +197,7 @@ impl Worker {
                 return None;
             }
             let chunks = self.chunks.lock();
-            match chunks.recv_timeout(LOOK) {
+            match chunks.recv_timeout(POLL_INTERVAL) {
                 Ok(chunk) => return Some(chunk),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return None,
@@ -347,7 +347,8 @@ mod tests {
         let acknowledgements = Acknowledgements::new(Some(&path)).unwrap();
         let (sender, events) = channel();
         let window = Window::new(3);
-        let sink = Sink { window: Arc::clone(&window), events: Mutex::new(sender.clone()) };
+        let sink =
+            AcknowledgingSink { window: Arc::clone(&window), events: Mutex::new(sender.clone()) };
         let group = (0..3u64).map(|number| {
             let in_flight = InFlight { line: number + 1, body_bytes: 10, started: Instant::now() };
             let failed =

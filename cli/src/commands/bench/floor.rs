@@ -20,7 +20,7 @@ use crate::threads;
 /// The size of the mapped file for all threads together. It is larger than the processor's caches.
 const MAPPED_BYTES: usize = 256 << 20;
 /// The number of copies between two readings of the clock.
-const COPIES_PER_LOOK: u64 = 64;
+const COPIES_PER_CLOCK_READING: u64 = 64;
 
 /// Measures the limit for one flush mode.
 pub(crate) enum Floor {
@@ -146,7 +146,7 @@ fn copy(
         }
         *next = end;
         messages += 1;
-        if messages % COPIES_PER_LOOK == 0 && slice.is_over(Instant::now()) {
+        if messages % COPIES_PER_CLOCK_READING == 0 && slice.is_over(Instant::now()) {
             break;
         }
     }

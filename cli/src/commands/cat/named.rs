@@ -83,9 +83,9 @@ impl Follower<'_> {
         let Some(pipe) = &mut self.pipe else { return Ok(()) };
         self.printer.flush()?;
         let written = self.printer.written_bytes();
-        let mut pause = pipe::FIRST_LOOK;
+        let mut pause = pipe::FIRST_PAUSE;
         loop {
-            let read = pipe.read_of(written).map_err(pipe::cannot_look)?;
+            let read = pipe.read_of(written).map_err(pipe::cannot_poll)?;
             if read.bytes >= written {
                 return Ok(());
             }
@@ -94,7 +94,7 @@ impl Follower<'_> {
             }
             interrupt::check()?;
             std::thread::sleep(pause);
-            pause = pipe::LONGEST_LOOK.min(2 * pause);
+            pause = pipe::LONGEST_PAUSE.min(2 * pause);
         }
     }
 

@@ -8,7 +8,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use cairnlog::PropertiesFile;
+use cairnlog::bindings::PropertiesFile;
 
 use crate::failure::{Failure, Outcome, cannot_read};
 use crate::output::Output;

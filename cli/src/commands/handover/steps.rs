@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairnlog::{Difference, Store};
+use cairnlog::Store;
+use cairnlog::bindings::Difference;
 
 use super::plan::with_names;
 use crate::failure::{Failure, Outcome};

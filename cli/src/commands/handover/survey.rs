@@ -4,9 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use cairnlog::{
-    BrokerSettings, ConsumerOffsets, DelayQuery, QueueKind, Store, StoreOptions, Topics,
-};
+use cairnlog::bindings::BrokerSettings;
+use cairnlog::{ConsumerOffsets, DelayQuery, QueueKind, Store, StoreOptions, Topics};
 
 use super::cluster::Feature;
 use super::spreading;

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairnlog::{BrokerSettings, ConsumerOffsets, DelayQuery, Difference, RecordView, StoreOptions};
+use cairnlog::bindings::{BrokerSettings, Difference};
+use cairnlog::{ConsumerOffsets, DelayQuery, RecordView, StoreOptions};
 
 use super::cluster::Feature;
 use super::steps::Differences;

@@ -4,9 +4,10 @@
 
 use std::collections::BTreeSet;
 
+use cairnlog::bindings::{Condition, JobChange};
 use cairnlog::{
-    Condition, ConsumerOffsets, JobChange, JobSet, JobState, PROPERTY_REAL_TOPIC, Preset,
-    QueueOffset, Store, StoreOptions, StoreReader,
+    ConsumerOffsets, JobSet, JobState, PROPERTY_REAL_TOPIC, Preset, QueueOffset, Store,
+    StoreOptions, StoreReader,
 };
 use serde_json::json;
 

@@ -2,7 +2,8 @@
 
 use std::cmp::Reverse;
 
-use cairnlog::{Condition, ConsumerOffsets, JobInfo, JobPage, JobQuery, JobsInMinute};
+use cairnlog::bindings::{Condition, JobQuery, JobsInMinute};
+use cairnlog::{ConsumerOffsets, JobInfo, JobPage};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 

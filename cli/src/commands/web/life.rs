@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use cairnlog::bindings::{JobOutcome, JobReport, errors_of};
 use cairnlog::{
-    ConsumerOffsets, DelayQuery, JobOutcome, JobReport, JobState, MessageView, PROPERTY_ERROR,
-    PROPERTY_REAL_TOPIC, decode_offset_message_id, errors_of,
+    ConsumerOffsets, DelayQuery, JobState, MessageView, PROPERTY_ERROR, PROPERTY_REAL_TOPIC,
+    decode_offset_message_id,
 };
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -38,7 +38,7 @@ use crate::output::Output;
 use crate::sys::interrupt;
 
 /// How often to check for Ctrl-C.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The limits of requests. The HTTP library allows 8 KiB for address and headers.
 const MAX_CONNECTIONS: usize = 64;
 const MAX_BODY_BYTES: u64 = 64 << 10;
@@ -103,7 +103,7 @@ pub(crate) fn run(command: &Web, options: StoreOptions) -> Outcome {
     }
     loop {
         interrupt::check()?;
-        thread::sleep(LOOK);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 

@@ -3,7 +3,8 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use cairnlog::{Condition, JobSet, LONG_JOB, StoreOptions, is_of_program};
+use cairnlog::bindings::{Condition, LONG_JOB, is_of_program};
+use cairnlog::{JobSet, StoreOptions};
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 

@@ -32,7 +32,7 @@ pub(super) struct Ranges {
 }
 
 impl Ranges {
-    pub(super) fn begin_look(&mut self, queues: &Arc<Queues>) {
+    pub(super) fn begin_refresh(&mut self, queues: &Arc<Queues>) {
         for topic in self.order.drain(..READ_AGAIN.min(self.order.len())) {
             self.in_files.remove(&topic);
         }
@@ -117,7 +117,7 @@ mod tests {
         let queues = open();
         let mut ranges = Ranges::default();
         let mut look = |queues: &Arc<Queues>| {
-            ranges.begin_look(queues);
+            ranges.begin_refresh(queues);
             // This keeps `a` at the end of the line.
             for number in 0..READ_AGAIN {
                 ranges.of(queues, &format!("t{}.{number}", ranges.look)).unwrap();

@@ -7,7 +7,8 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use cairnlog::{Condition, ConsumerOffsets, Store, StoreOptions, is_of_program};
+use cairnlog::bindings::{Condition, is_of_program};
+use cairnlog::{ConsumerOffsets, Store, StoreOptions};
 use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 use serde_json::Value;

@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::time::Instant;
 
-use cairnlog::{DelayQuery, Filter, MessageView, PROPERTY_ERROR, Store, Topics, is_of_program};
+use cairnlog::bindings::is_of_program;
+use cairnlog::{DelayQuery, Filter, MessageView, PROPERTY_ERROR, Store, Topics};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};

@@ -113,7 +113,7 @@ fn all_groups(site: &Site, read: &mut Instant, ranges: &mut Ranges) -> Outcome {
     let seconds = std::mem::replace(read, Instant::now()).elapsed().as_secs_f64();
     let offsets = crate::open::offsets(&site.dir)?;
     let queues = site.queues()?;
-    ranges.begin_look(&queues);
+    ranges.begin_refresh(&queues);
     let retries = site.seen().retries.clone();
     let backlogs = site.seen().backlogs.clone();
     let mut sums = HashMap::<_, Counts>::new();

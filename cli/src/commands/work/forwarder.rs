@@ -20,9 +20,9 @@ const STALL: Duration = Duration::from_secs(1);
 /// last notice fits although the reader stalls.
 const BYTES_PER_WRITE: usize = 3584;
 /// How often a thread that waits for the reader checks whether the worker ends.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How many times the worker looks for the end of that thread.
-const LAST_LOOKS: usize = 3000;
+const LAST_POLLS: usize = 3000;
 
 enum Part {
     Output(Vec<u8>),
@@ -104,7 +104,7 @@ impl Forwarder {
         self.send_part(Part::End);
         self.wait_for(0);
         self.progress.is_ending.store(true, Ordering::SeqCst);
-        (0..LAST_LOOKS).any(|_| {
+        (0..LAST_POLLS).any(|_| {
             thread::sleep(Duration::from_millis(1));
             self.thread.is_finished()
         })
@@ -165,7 +165,7 @@ fn write_parts(parts: &Receiver<Part>, progress: &Progress) {
 
 /// Returns false if the worker ends first.
 fn wait_for_room(progress: &Progress) -> bool {
-    while pipe::is_stderr_full(LOOK) {
+    while pipe::is_stderr_full(POLL_INTERVAL) {
         if progress.is_ending.load(Ordering::SeqCst) {
             return false;
         }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use cairnlog::{PushConsumer, Store};
 
-use super::{LOOK, Worker};
+use super::{POLL_INTERVAL, Worker};
 
 /// The worker waits at least so long while the group has ready or running jobs. They can be on
 /// their way to one of its threads, or be for other workers.
@@ -27,12 +27,12 @@ pub(super) struct Idle {
 impl Idle {
     pub(super) fn new(limit: Duration) -> Self {
         // The minimum keeps a busy worker from being idle.
-        let limit = limit.max(LOOK * 5);
+        let limit = limit.max(POLL_INTERVAL * 5);
         let [saw_ready, saw_running] = [Duration::ZERO; 2];
         Self { limit, since: Instant::now(), saw_ready, saw_running }
     }
 
-    /// The caller pauses for [`LOOK`] between two calls.
+    /// The caller pauses for [`POLL_INTERVAL`] between two calls.
     pub(super) fn is_over(
         &mut self,
         store: &Store,
@@ -45,7 +45,7 @@ impl Idle {
         }
         let begun = Instant::now();
         let counts: Vec<_> = topics.iter().map(|it| store.backlog(&worker.group, it)).collect();
-        let step = LONGEST_STEP.min(LOOK + begun.elapsed());
+        let step = LONGEST_STEP.min(POLL_INTERVAL + begun.elapsed());
         let is_quiet = if counts.iter().flatten().any(|jobs| jobs.ready > 0 && !jobs.paused) {
             self.saw_ready += step;
             !worker.is_limited && self.saw_ready >= PATIENCE

@@ -31,11 +31,11 @@ use crate::sys::{interrupt, pipe};
 use crate::{names, open};
 
 /// How often to check for a signal, and for the end of a command whose error output stays open.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The first pause between the end of the error output and a check for the end of the command.
-const FIRST_LOOK: Duration = Duration::from_micros(50);
+const FIRST_PAUSE: Duration = Duration::from_micros(50);
 /// How often to ask whether `cancel_job` has cancelled a running job.
-const CANCEL_LOOK: Duration = Duration::from_millis(500);
+const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a command has between SIGTERM and SIGKILL.
 const KILL_AFTER: Duration = Duration::from_secs(5);
 /// With `--snooze`, a command asks for that with this exit status. It is `EX_TEMPFAIL`.
@@ -136,7 +136,7 @@ fn listen(
             return Err(Failure::Failed("the store gives the worker no more jobs".to_owned()));
         }
         worker.output.report_dropped();
-        thread::sleep(LOOK);
+        thread::sleep(POLL_INTERVAL);
     }
     consumer.stop();
     if interrupt::interrupted() {
@@ -203,7 +203,7 @@ impl Worker {
     fn consume(&self, job: &Delivery) -> ConsumeStatus {
         if self.is_stopping() {
             // Otherwise the thread would get the job again and again, until the listener stops.
-            thread::sleep(LOOK);
+            thread::sleep(POLL_INTERVAL);
             return ConsumeStatus::GiveBack;
         }
         let mut errors = ErrorOutput::new(&self.output);
@@ -274,7 +274,7 @@ impl Worker {
 
     /// A service manager sends its signal to the commands, too, and they can be faster.
     fn stops_soon(&self) -> bool {
-        thread::sleep(LOOK * 5);
+        thread::sleep(POLL_INTERVAL * 5);
         self.is_stopping()
     }
 
@@ -318,7 +318,7 @@ impl Worker {
         result: Option<&ResultOutput>,
     ) -> Option<Ending> {
         let begun = Instant::now();
-        let mut pause = FIRST_LOOK;
+        let mut pause = FIRST_PAUSE;
         let mut asked = begun;
         let mut ending = None::<(Ending, Instant)>;
         // A shell ends at once with SIGTERM, but its children need their time, too.
@@ -334,9 +334,9 @@ impl Worker {
                 running.terminate();
                 ending = Some((why, Instant::now()));
             }
-            if errors.take(running, LOOK).is_none() {
+            if errors.take(running, POLL_INTERVAL).is_none() {
                 thread::sleep(pause);
-                pause = LOOK.min(pause * 2);
+                pause = POLL_INTERVAL.min(pause * 2);
             }
         }
         ending.map(|(why, _)| why)
@@ -349,7 +349,7 @@ impl Worker {
         if self.stopped.get().zip(self.grace).is_some_and(|(since, it)| since.elapsed() >= it) {
             return Some(Ending::Stop);
         }
-        if asked.elapsed() < CANCEL_LOOK {
+        if asked.elapsed() < CANCEL_POLL_INTERVAL {
             return None;
         }
         *asked = Instant::now();

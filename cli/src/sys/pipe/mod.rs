@@ -18,8 +18,8 @@ use crate::failure::{Failure, Outcome};
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The pause between two checks of a pipe that has unread bytes. It doubles up to its limit.
-pub(crate) const FIRST_LOOK: Duration = Duration::from_micros(10);
-pub(crate) const LONGEST_LOOK: Duration = Duration::from_millis(5);
+pub(crate) const FIRST_PAUSE: Duration = Duration::from_micros(10);
+pub(crate) const LONGEST_PAUSE: Duration = Duration::from_millis(5);
 
 const IS_MACOS: bool = cfg!(any(target_os = "macos", cairnlog_portable));
 
@@ -78,12 +78,12 @@ pub(crate) fn check_reader() -> Outcome {
     match has_reader() {
         Ok(true) => Ok(()),
         Ok(false) => Err(Failure::ClosedPipe),
-        Err(error) => Err(cannot_look(error)),
+        Err(error) => Err(cannot_poll(error)),
     }
 }
 
 /// The failure if the system does not tell the state of standard output.
-pub(crate) fn cannot_look(error: io::Error) -> Failure {
+pub(crate) fn cannot_poll(error: io::Error) -> Failure {
     Failure::failed("cannot see what becomes of standard output", error)
 }
 

@@ -4,14 +4,14 @@ use std::time::{Duration, Instant};
 
 use super::Appender;
 use crate::files::codec::properties::PROPERTY_FINISHES;
-use crate::followers::{CATCH_UP_OR_DELETE, Followed, followed_before};
+use crate::followers::{CATCH_UP_OR_DELETE, FollowerProgress, followed_before};
 use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;
 use crate::types::status::Status;
 
 /// How often an append that waits for retention looks at the log.
-const LOOK: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 impl Appender {
     /// Fails with [`Status::DiskUsageHigh`] while the file system or the log is too full for a
@@ -64,7 +64,7 @@ impl Appender {
     }
 
     /// What the names say about the oldest file. `None` if its removal does not depend on them.
-    pub(crate) fn oldest_followed(&self) -> Option<Followed> {
+    pub(crate) fn oldest_followed(&self) -> Option<FollowerProgress> {
         let log = self.commit_log.files();
         let depends = self.options.deletes_behind_followers()
             || self.options.retention_rule == RetentionRule::Jobs;
@@ -75,7 +75,7 @@ impl Appender {
     /// Lets the refusal of an append name the follower that keeps the oldest file.
     fn with_keeper(&self, refusal: Error) -> Error {
         match self.oldest_followed() {
-            Some(Followed::Needed(keeper)) => {
+            Some(FollowerProgress::Needed(keeper)) => {
                 refusal.advise(format!("{keeper}; {CATCH_UP_OR_DELETE}"))
             }
             _ => refusal,
@@ -87,7 +87,7 @@ impl Appender {
         let follows_names =
             self.options.deletes_behind_followers() || self.space.can_free_behind_names();
         self.space.can_free_log()
-            || follows_names && matches!(self.oldest_followed(), Some(Followed::Passed))
+            || follows_names && matches!(self.oldest_followed(), Some(FollowerProgress::Passed))
             // The cleaner can have removed the file since the look at the size.
             || !self.is_log_full()
     }
@@ -103,7 +103,7 @@ impl Appender {
             if !self.can_free_log() || waited >= max {
                 return false;
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
         true
     }

@@ -46,7 +46,7 @@ pub struct LogDirectory {
 
 impl LogDirectory {
     /// The present state of a directory.
-    pub fn look(disk: &dyn Disk, path: &Path) -> Self {
+    pub fn examine(disk: &dyn Disk, path: &Path) -> Self {
         let own = disk.device(path);
         let above = path.parent().map(|above| disk.device(above));
         let is_mounted = own.is_some() && above.is_some_and(|above| above != own);

@@ -17,7 +17,7 @@ use crate::files::blocks::{Builder, Keys};
 use crate::files::clock::{Clock, WallReading};
 use crate::files::codec::plain::{PlainBody, PlainRecord};
 use crate::files::codec::record::{BLANK_BYTES, LogRecord, NewRecord, Stamp, encode_blank};
-use crate::files::codec::{QueueKind, Sink, read_i32};
+use crate::files::codec::{ByteSink, QueueKind, read_i32};
 use crate::files::mapped::{
     MappedFile, MappedFileQueue, PendingMagic, PoolBuffer, RegionWriter, StagingBuffer, WritesHeld,
 };

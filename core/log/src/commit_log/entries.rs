@@ -23,7 +23,7 @@ use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
 /// How often a position that seems to be damaged is read again.
-const LOOKS: u32 = 3;
+const ATTEMPTS: u32 = 3;
 /// The delay before each of these reads.
 const PAUSE: Duration = Duration::from_millis(2);
 
@@ -214,7 +214,7 @@ impl Iterator for Entries<'_> {
         let position = self.records.offset();
         // If a writer appends between two reads at the end of the log, a record seems to be missing
         // there. So damage after the durable end counts only if it persists.
-        for _ in 0..LOOKS {
+        for _ in 0..ATTEMPTS {
             let entry = self.step();
             if entry.is_ok() || !self.log.may_be_unfinished_at(position) {
                 return entry.transpose();

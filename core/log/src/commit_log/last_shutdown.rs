@@ -34,7 +34,7 @@ pub struct LastShutdown {
 
 impl LastShutdown {
     /// For a store that has a log file, or is `created` now. The machine has this `boot_id`.
-    pub fn look(
+    pub fn examine(
         disk: &dyn Disk,
         store_path: &Path,
         checkpoint: &Checkpoint,

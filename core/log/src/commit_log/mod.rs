@@ -100,7 +100,8 @@ pub use reads::{Batch, read_at};
 pub use records::{LogItem, Records};
 pub use scan::SavePosition;
 pub use scan::{
-    Deletions, Direction, Filled, FirstMessage, FollowLog, Locator, Scan, Sink, Stretch, open_tail,
+    Deletions, Direction, Filled, FirstMessage, Locator, ReadInto, Scan, ScanEnd, Stretch,
+    open_tail,
 };
 pub(crate) use scan::{
     Either, ScanContext, SelectPacked, Unpack, check_range, open_reverse, open_scan,

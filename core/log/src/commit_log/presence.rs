@@ -54,7 +54,7 @@ pub(crate) fn log_directories(
     });
     let paths = paths_of(store_path, options);
     let directories = paths.writable().iter().chain(&read_only);
-    directories.map(|path| LogDirectory::look(disk, path)).collect()
+    directories.map(|path| LogDirectory::examine(disk, path)).collect()
 }
 
 /// Whether there is a store in a directory, with or without messages.
@@ -139,7 +139,7 @@ pub(crate) fn find_files(
         if lacks_some
             && !is_used
             && before.is_some_and(|before| before.is_mounted)
-            && !LogDirectory::look(disk, directory).is_mounted
+            && !LogDirectory::examine(disk, directory).is_mounted
         {
             return Err(missing("the disk with this directory of the log is not mounted"));
         }

@@ -359,7 +359,7 @@ fn walk_log(
     let used_end = log.last_used().map_or(0, |last| last.end()).max(start.position);
     reporter.begin(RecoveryPhase::Log, used_end - start.position);
     let (walked, old_damage) = rules.walk(start, topics, &mut |from, topics| {
-        let mut progress = |bytes| reporter.look(from.position - start.position + bytes);
+        let mut progress = |bytes| reporter.advance(from.position - start.position + bytes);
         // A file whose first record is damaged can look empty.
         let entered = log.find(from.position).filter(|file| file.start() < from.position);
         let until = entered.map_or(used_end, |file| file.end().max(used_end));

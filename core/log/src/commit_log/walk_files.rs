@@ -27,9 +27,9 @@ use crate::types::status::Status;
 /// The limit for threads, also on machines with more processors.
 const MAX_THREADS: usize = 8;
 /// After this many bytes, a thread checks whether it is still needed, and reports its progress.
-const LOOK_AFTER_BYTES: u64 = 1 << 20;
+const PROGRESS_BYTES: u64 = 1 << 20;
 /// While the opening thread waits for the others, it reports their progress this often.
-const LOOK_AFTER: Duration = Duration::from_millis(50);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The physical offset at which a walk begins, and the store time of the record before it.
 #[derive(Debug, Clone, Copy)]
@@ -201,7 +201,7 @@ impl FileWalks<'_> {
             match self.task(&mut state) {
                 Task::End => return,
                 Task::Wait => {
-                    self.changed.wait_for(&mut state, LOOK_AFTER);
+                    self.changed.wait_for(&mut state, PROGRESS_INTERVAL);
                     drop(state);
                     look(self.bytes.load(Ordering::Relaxed));
                 }
@@ -258,7 +258,7 @@ impl FileWalks<'_> {
                 Some(LogItem::Damaged { .. }) | None => break,
             }
             let since = records.offset() - looked;
-            if since >= LOOK_AFTER_BYTES || records.offset() == file.end {
+            if since >= PROGRESS_BYTES || records.offset() == file.end {
                 looked = records.offset();
                 look(self.bytes.fetch_add(since, Ordering::Relaxed) + since);
                 if self.cut.load(Ordering::Relaxed) < number {

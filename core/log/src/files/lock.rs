@@ -38,7 +38,7 @@ const SHARING_BYTE: u64 = 2;
 /// The numbers of consumers.
 pub const CONSUMERS: Range<u64> = 3..REMOVAL_BYTE;
 const REMOVAL_BYTE: u64 = COMMANDS.start - 1;
-/// How long a new follower waits for a removal. The writer can be stopped.
+/// How long a new reader waits for a removal. The writer can be stopped.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The numbers of commands with temporary settings.
 pub const COMMANDS: Range<u64> = LAST_BYTE - (1 << 40)..LAST_BYTE;

@@ -51,7 +51,7 @@ pub struct FollowerInfo {
 
 /// What the names of a store say about a part of its log.
 #[derive(Debug)]
-pub enum Followed {
+pub enum FollowerProgress {
     /// The store has no name.
     ByNobody,
     /// Each name has committed all of it.
@@ -77,8 +77,8 @@ impl fmt::Display for Keeper {
 
 /// Reads whether the names have passed the log before a physical offset. A name with a damaged
 /// file, or with the position of another log, needs everything.
-pub fn followed_before(log: &MappedFileQueue, end: u64) -> Result<Followed> {
-    let mut followed = Followed::ByNobody;
+pub fn followed_before(log: &MappedFileQueue, end: u64) -> Result<FollowerProgress> {
+    let mut followed = FollowerProgress::ByNobody;
     for (name, path) in files_of(log)? {
         let has_passed = |position: Position| {
             if position.offset < end {
@@ -89,8 +89,8 @@ pub fn followed_before(log: &MappedFileQueue, end: u64) -> Result<Followed> {
         };
         match read_position(log.disk(), &path).and_then(|it| it.map(has_passed).transpose()) {
             Ok(None) => {}
-            Ok(Some(true)) => followed = Followed::Passed,
-            other => return Ok(Followed::Needed(Keeper { name, problem: other.err() })),
+            Ok(Some(true)) => followed = FollowerProgress::Passed,
+            other => return Ok(FollowerProgress::Needed(Keeper { name, problem: other.err() })),
         }
     }
     Ok(followed)

@@ -12,7 +12,7 @@ use crate::append::{
 use crate::commit_log::RecordBuilder;
 use crate::files::mapped::MappedFileQueue;
 use crate::flush::Completions;
-use crate::followers::Followed;
+use crate::followers::FollowerProgress;
 use crate::removal::Remover;
 use crate::runtime::error::Result;
 use crate::runtime::replica_acks::ReplicaAcks;
@@ -72,7 +72,7 @@ impl Log {
 
     /// What the names say about the oldest file. `None` unless the log has a limit at which it
     /// refuses appends, and the removal of that file depends on them.
-    pub fn oldest_followed(&self) -> Option<Followed> {
+    pub fn oldest_followed(&self) -> Option<FollowerProgress> {
         (self.appender.max_log_bytes > 0).then(|| self.appender.oldest_followed())?
     }
 

@@ -48,7 +48,7 @@ pub trait DerivedFiles: Sized {
 
     /// Looks at the files, and returns from where on they need the log to be read. Without the
     /// `notes` of the checkpoint, that is its beginning.
-    fn look(found: FoundLog<'_>, notes: Option<Notes>) -> Result<(Self, WalkStart)>;
+    fn examine(found: FoundLog<'_>, notes: Option<Notes>) -> Result<(Self, WalkStart)>;
 
     /// Adds the queue offsets that the files have counted. Returns the physical offset before which
     /// they have counted all messages.
@@ -94,7 +94,7 @@ impl DerivedFiles for NoDerivedFiles {
         Ok(options.clone())
     }
 
-    fn look(found: FoundLog<'_>, _notes: Option<Notes>) -> Result<(Self, WalkStart)> {
+    fn examine(found: FoundLog<'_>, _notes: Option<Notes>) -> Result<(Self, WalkStart)> {
         if found.access == Access::Write {
             check_has_only_log(&**found.disk, found.path)?;
         }

@@ -87,7 +87,7 @@ struct StoreFiles {
 }
 
 impl StoreFiles {
-    fn look(path: &Path, options: &StoreOptions, environment: &Environment) -> Result<Self> {
+    fn examine(path: &Path, options: &StoreOptions, environment: &Environment) -> Result<Self> {
         let disk = &*environment.disk;
         check_is_no_part(disk, path)?;
         check_locations(path, options)?;
@@ -114,7 +114,7 @@ impl StoreFiles {
             let same_id = notes.is_some_and(|notes| notes.boot_id == *boot_id);
             !same_id || recorded == 0 || (recorded - boot_time_s()).abs() < CLOCK_CHANGE_S
         });
-        let before = LastShutdown::look(disk, path, &checkpoint, files.is_empty(), boot_id)?;
+        let before = LastShutdown::examine(disk, path, &checkpoint, files.is_empty(), boot_id)?;
         Ok(Self { paths, files, unused, checkpoint, before })
     }
 
@@ -157,7 +157,7 @@ pub(crate) fn open<D: DerivedFiles, S, U: FnOnce()>(
     // Wait before trying to lock, because a writer changes the files at which this looks next.
     while is_locked(&path) && lock_deadline.pause() {}
     // Look before creating any directory, so that nothing changes if there is no store to open.
-    let found = StoreFiles::look(&path, options, environment)?;
+    let found = StoreFiles::examine(&path, options, environment)?;
     let own_size = found.files.first().map(|file| file.size_bytes);
     let options = &D::options_in_effect(&**disk, &path, options, own_size)?;
     let mut made = CreatedPaths::default();
@@ -211,7 +211,7 @@ fn recover<D: DerivedFiles>(
 ) -> Result<Opening<D>> {
     let disk = &environment.disk;
     let saved = saved_offsets::read(&**disk, path, options);
-    let mut found = StoreFiles::look(path, options, environment)?;
+    let mut found = StoreFiles::examine(path, options, environment)?;
 
     let size = found.file_size_bytes(options);
     let files = open_files(disk, &found.files)?;
@@ -339,7 +339,7 @@ pub fn plan<D: DerivedFiles>(path: &Path, options: &StoreOptions) -> Result<Reco
     guard::install_if(options.sigbus_guard_enable);
     options.check_store(path)?;
     let saved = saved_offsets::read(&OsDisk, path, options);
-    let mut found = StoreFiles::look(path, options, &Environment::of_this_machine())?;
+    let mut found = StoreFiles::examine(path, options, &Environment::of_this_machine())?;
     if !found.paths.writable().iter().any(|directory| directory.is_dir()) {
         return Err(not_found(path));
     }
@@ -378,7 +378,7 @@ fn decide<D: DerivedFiles>(
     let mut notes = before.notes;
     let mut skipped = saved.skipped_part(found);
     loop {
-        let (mut derived, start) = D::look(found, notes)?;
+        let (mut derived, start) = D::examine(found, notes)?;
         let (topics, start) = skipped.take().unwrap_or_else(|| (TopicTable::default(), start));
         let known = KnownPart { start, counted_to: derived.count(&topics).max(saved.counted_to()) };
         lost.check_counted(found, known.counted_to)?;
@@ -404,7 +404,7 @@ fn decide_of_copy<D: DerivedFiles>(
     let mut options = found.options.clone();
     options.damage_policy = DamagePolicy::Refuse;
     options.accepts_old_damage = true;
-    let (mut derived, start) = D::look(found, None)?;
+    let (mut derived, start) = D::examine(found, None)?;
     let topics = TopicTable::default();
     let known = KnownPart { start, counted_to: saved.counted_to() };
     match recover::plan(found.log, &options, found.before, known, &topics, reporter) {
@@ -490,7 +490,7 @@ fn make_directories(
 /// Makes a directory durable in its parent. A parent that this process may not read, or that is on
 /// another file system, is left to its owner.
 fn sync_entry(disk: &dyn Disk, directory: &Path) -> io::Result<()> {
-    if LogDirectory::look(disk, directory).is_mounted {
+    if LogDirectory::examine(disk, directory).is_mounted {
         return Ok(());
     }
     match disk.sync_parent(directory) {

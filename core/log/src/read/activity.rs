@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::LogFollower;
+use super::WatchedLog;
 use crate::runtime::metrics::SIGNAL_INTERVAL;
 
 /// The end of the log, and the number of the writer's signals.
@@ -22,7 +22,7 @@ impl Activity {
     }
 }
 
-impl LogFollower {
+impl WatchedLog {
     /// Whether a wait must poll at its shortest interval, because the writer has just signalled or
     /// appended, and so may not signal its next message. `signals` is their present number.
     pub fn may_grow_without_signal(&self, signals: Option<u32>) -> bool {

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use super::{LastLook, LogFollower};
-use crate::commit_log::{Deletions, FollowLog, Scan};
+use super::{LastRefresh, WatchedLog};
+use crate::commit_log::{Deletions, Scan, ScanEnd};
 use crate::files::codec::QueueKind;
 use crate::files::codec::record::CrcCheck;
 use crate::files::config::deleted::DeletedTopics;
@@ -29,7 +29,7 @@ pub(super) struct SavedDeletions {
     log: Arc<MappedFileQueue>,
     store_path: PathBuf,
     /// `None` if this process writes the log. Then no other one can delete a topic.
-    follower: Option<Arc<LogFollower>>,
+    watched: Option<Arc<WatchedLog>>,
     known: Mutex<Known>,
 }
 
@@ -37,7 +37,7 @@ pub(super) struct SavedDeletions {
 struct Known {
     /// `None` before the first look.
     deleted: Option<Arc<DeletedTopics>>,
-    last: LastLook,
+    last: LastRefresh,
     /// The end of the log and the number of signals before the last look. `None` before the first.
     activity: Option<(u64, u32)>,
     /// Whether the file was so old at the last look that a newer one must have another time.
@@ -57,40 +57,40 @@ impl SavedDeletions {
     pub(super) fn new(
         log: &Arc<MappedFileQueue>,
         store_path: &Path,
-        follower: Option<&Arc<LogFollower>>,
+        watched: Option<&Arc<WatchedLog>>,
     ) -> Self {
         Self {
             log: Arc::clone(log),
             store_path: store_path.to_owned(),
-            follower: follower.cloned(),
+            watched: watched.cloned(),
             known: Mutex::default(),
         }
     }
 
     fn activity(&self) -> (u64, u32) {
-        let of = |it: &LogFollower| (it.log.committed().get(), it.shown(RemoteWriter::signals));
-        self.follower.as_deref().map(of).unwrap_or_default()
+        let of = |it: &WatchedLog| (it.log.committed().get(), it.shown(RemoteWriter::signals));
+        self.watched.as_deref().map(of).unwrap_or_default()
     }
 
     /// Looks at the file if that is due, after a signal, and if the log has grown and `is_exact`
     /// is set.
     fn deleted(&self, is_exact: bool) -> Arc<DeletedTopics> {
         let mut known = self.known.lock();
-        let is_due = self.follower.is_some() && known.last.is_old(0);
+        let is_due = self.watched.is_some() && known.last.is_old(0);
         let activity = self.activity();
         let has_changed = |(end, signals)| signals != activity.1 || is_exact && end != activity.0;
         if is_due || known.activity.map_or(is_exact, has_changed) {
             known.activity = Some(activity);
             known.is_settled &= !is_due;
-            known.last = LastLook::now(0);
-            self.look(&mut known);
+            known.last = LastRefresh::now(0);
+            self.read_if_changed(&mut known);
         }
         known.deleted.clone().unwrap_or_default()
     }
 
     /// A damaged file must not keep a program from its log. So this then keeps what it knows, or
     /// asks the log.
-    fn look(&self, known: &mut Known) {
+    fn read_if_changed(&self, known: &mut Known) {
         let disk = self.log.disk();
         let path = self.store_path.join(CONFIG_DIRECTORY).join(TOPICS_FILE);
         let modified = disk.modified(&path).ok();
@@ -120,7 +120,7 @@ impl SavedDeletions {
         if !self.log.disk().has_directory(&queue) {
             return deleted;
         }
-        self.follower.iter().for_each(|follower| follower.look());
+        self.watched.iter().for_each(|watched| watched.update_end());
         let controls = Selection { topic: Some(TIMER_TOPIC.to_owned()), ..Selection::default() };
         Scan::new(&self.log, PhysicalOffset::new(self.log.min_offset()), CrcCheck::Verify)
             .ending_at(self.log.committed().get())

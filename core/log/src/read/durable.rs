@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use super::LogFollower;
+use super::WatchedLog;
 use super::tail_limit::CHECK_INTERVAL;
 use crate::commit_log::last_shutdown::ends_in_zero;
-use crate::commit_log::{FollowLog, LogItem, Records};
+use crate::commit_log::{LogItem, Records, ScanEnd};
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::{AbortMarker, is_locked};
 use crate::runtime::error::{Error, Result};
@@ -23,8 +23,8 @@ use crate::types::status::Status;
 #[derive(Debug)]
 pub struct DurableHere(pub ReadOnlyWatermark);
 
-impl FollowLog for DurableHere {
-    fn look(&self) {}
+impl ScanEnd for DurableHere {
+    fn update_end(&self) {}
 
     fn limit(&self, _position: u64) -> u64 {
         self.0.get()
@@ -41,7 +41,7 @@ impl FollowLog for DurableHere {
 
 /// The durable end of a log that another process writes, or has written.
 #[derive(Debug)]
-pub struct DurableThere(pub Arc<LogFollower>);
+pub struct DurableThere(pub Arc<WatchedLog>);
 
 impl DurableThere {
     /// Whether a scan at this position can continue, or would fail.
@@ -51,19 +51,19 @@ impl DurableThere {
     }
 }
 
-impl FollowLog for DurableThere {
-    fn look(&self) {
-        self.0.look();
+impl ScanEnd for DurableThere {
+    fn update_end(&self) {
+        self.0.update_end();
     }
 
     fn limit(&self, position: u64) -> u64 {
-        let Self(follower) = self;
-        let shown = follower.writer().map_or(0, |writer| writer.durable());
-        let told = follower.leader().map_or(0, |leader| leader.known_durable());
+        let Self(watched) = self;
+        let shown = watched.writer().map_or(0, |writer| writer.durable());
+        let told = watched.leader().map_or(0, |leader| leader.known_durable());
         let known = shown.max(told);
         // A writer that opens the store shows 0 at first.
-        let known = known.max(follower.highest_shown.fetch_max(known, Ordering::Relaxed));
-        if known > position { known } else { known.max(follower.durable_in_files()) }
+        let known = known.max(watched.highest_shown.fetch_max(known, Ordering::Relaxed));
+        if known > position { known } else { known.max(watched.durable_in_files()) }
     }
 
     fn wait_past(&self, position: u64, deadline: Option<Instant>) -> bool {
@@ -100,7 +100,7 @@ pub(super) struct DurableInFiles {
     failed_sync: Option<(u64, Error)>,
 }
 
-impl LogFollower {
+impl WatchedLog {
     /// Lets a new scan find out at once if the writer has died.
     pub(super) fn check_files_again(&self) {
         self.durable_in_files.lock().checked_at = None;

@@ -1,4 +1,4 @@
-//! Keeps a follower from taking damage for the end of the log.
+//! Keeps a reader from taking damage for the end of the log.
 //!
 //! The readable end is never before an offset up to which the log is known to be durable. A read
 //! before that end finds a record, or fails.
@@ -6,7 +6,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use super::LogFollower;
+use super::WatchedLog;
 use super::follow::{LIST_LATER, LIST_SOON, Stop};
 use crate::checkpoint::{self, Checkpoint};
 use crate::commit_log::durable::raise_durable_offset;
@@ -46,7 +46,7 @@ impl KnownDurable {
     }
 }
 
-impl LogFollower {
+impl WatchedLog {
     /// Walks to the end of the log, from as far as it can jump. It begins at least in the newest
     /// file that has a record, because a file always begins with one.
     pub(super) fn find_end(&self, before: LastShutdown) {

@@ -17,12 +17,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use super::{KnownEnds, LogFollower};
+use super::{KnownEnds, WatchedLog};
 use crate::checkpoint;
 use crate::commit_log::durable::check_has_next_file;
 use crate::commit_log::last_shutdown::LastShutdown;
 use crate::commit_log::presence::{has_store, not_found};
-use crate::commit_log::{FollowLog, open_log, paths_of};
+use crate::commit_log::{ScanEnd, open_log, paths_of};
 use crate::files::lock::is_locked;
 use crate::files::mapped::{FoundFile, MappedFile, MappedFileQueue, list_files};
 use crate::options::StoreOptions;
@@ -68,7 +68,7 @@ enum Compared {
     Other,
 }
 
-impl LogFollower {
+impl WatchedLog {
     /// Maps the log of a store, and finds its end.
     pub fn open(disk: &Arc<dyn Disk>, path: &Path, options: &StoreOptions) -> Result<Arc<Self>> {
         options.validate()?;
@@ -76,21 +76,21 @@ impl LogFollower {
         let path = paths::absolute(path)?;
         let (known, found, log) = open_log(disk, &path, options)?;
         let boot_id = crate::sys::boot_id();
-        let before = LastShutdown::look(&**disk, &path, &known, found.is_empty(), boot_id)?;
+        let before = LastShutdown::examine(&**disk, &path, &known, found.is_empty(), boot_id)?;
         if found.is_empty() && !has_store(&**disk, &path) {
             return Err(not_found(&path));
         }
-        let follower = Self::new(log, path, options, boot_id);
-        follower.find_writer_again();
-        follower.find_end(before);
-        check_has_next_file(&follower.log, follower.log.committed().get(), before, options)?;
-        if follower.log.min_offset() > 0 {
-            follower.read_removed_ends();
+        let watched = Self::new(log, path, options, boot_id);
+        watched.find_writer_again();
+        watched.find_end(before);
+        check_has_next_file(&watched.log, watched.log.committed().get(), before, options)?;
+        if watched.log.min_offset() > 0 {
+            watched.read_removed_ends();
         }
-        Ok(Arc::new(follower))
+        Ok(Arc::new(watched))
     }
 
-    /// Finds the end of a log that is mapped already, or of a part of one. The follower keeps these
+    /// Finds the end of a log that is mapped already, or of a part of one. The reader keeps these
     /// files, and never looks for others.
     pub fn of_fixed_files(
         files: &MappedFileQueue,
@@ -100,14 +100,14 @@ impl LogFollower {
     ) -> Result<Arc<Self>> {
         let mut log = files.with_all_readable();
         log.store_path.clone_from(&files.store_path);
-        let mut follower = Self::new(log, paths::absolute(path)?, options, crate::sys::boot_id());
-        follower.has_fixed_files = true;
-        follower.find_writer_again();
-        follower.find_end(before);
-        Ok(Arc::new(follower))
+        let mut watched = Self::new(log, paths::absolute(path)?, options, crate::sys::boot_id());
+        watched.has_fixed_files = true;
+        watched.find_writer_again();
+        watched.find_end(before);
+        Ok(Arc::new(watched))
     }
 
-    /// Lets a follower of fixed files read the intact records that a crash has left after holes.
+    /// Lets a reader of fixed files read the intact records that a crash has left after holes.
     pub fn pass_holes_to(&self, end: u64) {
         if self.has_fixed_files {
             self.log.follow_to(end);
@@ -158,7 +158,7 @@ impl LogFollower {
         self.log.committed().writable().close();
     }
 
-    /// The part of [`LogFollower::close`] that takes no lock, for a copy in a forked child.
+    /// The part of [`WatchedLog::close`] that takes no lock, for a copy in a forked child.
     pub fn refuse_calls(&self) {
         self.closed.store(true, Ordering::Release);
     }
@@ -181,12 +181,12 @@ impl LogFollower {
     }
 
     /// Lists the files, unless that was done a moment ago.
-    pub fn look_at_files(&self) {
+    pub fn refresh_files(&self) {
         let mut listed = self.listed.lock();
         self.list(&mut listed, LIST_SOON);
     }
 
-    /// Unmaps all files of a follower that is closed. Messages and scans keep the file that they
+    /// Unmaps all files of a reader that is closed. Messages and scans keep the file that they
     /// are in.
     pub fn forget_files(&self) {
         let _listed = self.listed.lock();
@@ -256,7 +256,7 @@ impl LogFollower {
                 Some((writer, seen)) => writer.wait(seen, pause.min(left)),
                 None => std::thread::sleep(pause.min(left)),
             }
-            self.look();
+            self.update_end();
             let before = std::mem::replace(&mut end, self.log.committed().get());
             pause = if before < end { LEAST_PAUSE } else { MAX_PAUSE.min(pause * 2) };
         }
@@ -280,7 +280,7 @@ impl LogFollower {
             let end = deadline.map_or(end, |deadline| deadline.min(end));
             while !there() && !self.is_closed() && Instant::now() < end {
                 std::hint::spin_loop();
-                self.look();
+                self.update_end();
             }
         }
         self.wait(deadline, there)
@@ -399,8 +399,8 @@ impl LogFollower {
     }
 }
 
-impl FollowLog for LogFollower {
-    fn look(&self) {
+impl ScanEnd for WatchedLog {
+    fn update_end(&self) {
         let known_end = self.leader().map_or(0, |leader| leader.known_end());
         let kept = known_end.max(self.durable.get());
         let mut listed = self.listed.lock();

@@ -2,13 +2,13 @@
 //!
 //! The checkpoint and the file `metrics` name offsets before which the log is complete. The block
 //! index only gives a border before such an offset, because the log can have holes before its
-//! entries. All three can belong to a log that was cut and written again. So the follower jumps
+//! entries. All three can belong to a log that was cut and written again. So the reader jumps
 //! only where the log shows a border, too. It never searches for a record, because a body can
 //! imitate one.
 
 use std::time::{Duration, Instant};
 
-use super::LogFollower;
+use super::WatchedLog;
 use crate::commit_log::BlockIndex;
 use crate::files::codec::record::BLANK_BYTES;
 use crate::files::mapped::MappedFile;
@@ -19,7 +19,7 @@ const LEAST_JUMP_BYTES: u64 = 256 << 10;
 /// The size of the field with the size of a record.
 const SIZE_BYTES: u64 = size_of::<u32>() as u64;
 
-impl LogFollower {
+impl WatchedLog {
     /// Whether a physical offset is so far after the readable end that a jump pays.
     pub(super) fn is_far(&self, offset: u64) -> bool {
         offset.saturating_sub(self.log.committed().get()) >= LEAST_JUMP_BYTES

@@ -14,7 +14,7 @@ mod end;
 mod end_by_time;
 mod follow;
 mod jump;
-mod last_look;
+mod last_refresh;
 mod named_scans;
 mod own_sync;
 mod read_only_log;
@@ -32,7 +32,7 @@ use std::time::{Duration, Instant};
 
 pub use durable::{DurableHere, DurableThere};
 pub use follow::{LEAST_PAUSE, MAX_PAUSE};
-pub use last_look::LastLook;
+pub use last_refresh::LastRefresh;
 pub use read_only_log::ReadOnlyLog;
 pub use readable_log::ReadableLog;
 pub use scan_options::{OnDamage, ScanOptions};
@@ -47,7 +47,7 @@ use crate::sys::sync::Mutex;
 
 /// Follows a log that another process writes. It notices new data only when a caller looks.
 #[derive(Debug)]
-pub struct LogFollower {
+pub struct WatchedLog {
     paths: QueuePaths,
     pub log: Arc<MappedFileQueue>,
     /// Whether it keeps the files with which it began, and looks for no others.

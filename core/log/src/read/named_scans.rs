@@ -17,7 +17,7 @@ impl ReadableLog {
     ///
     /// - [`Status::Io`], [`Status::PermissionDenied`]: their directory cannot be read.
     pub fn followers(&self) -> Result<Vec<FollowerInfo>> {
-        followers::list(self.files_now()?, &|| self.look_now())
+        followers::list(self.files_now()?, &|| self.refresh_now())
     }
 
     /// Deletes a name, so that it no longer keeps log files. Returns false if there is none. This
@@ -46,7 +46,7 @@ impl ReadableLog {
         }
         let skips = options.on_damage == OnDamage::Skip;
         let held = Arc::new(HeldName::take(self.files_now()?, name, options.until_time, skips)?);
-        self.look_now();
+        self.refresh_now();
         let scan = match options.from_offset {
             Some(from) => self.begin_name_at(&held, from, options)?,
             None => self.continue_name(&held, options)?,
@@ -84,7 +84,7 @@ impl ReadableLog {
             held.begin_at(scan.offset())?;
             // A removal that has begun before does not know of this position.
             self.files_now()?.store_path.iter().for_each(|store_path| wait_for_removal(store_path));
-            self.look_now();
+            self.refresh_now();
             match held.committed() {
                 Err(error) if error.status() == Status::OffsetOutOfRange && from.get() == 0 => {}
                 committed => return committed.map(|_| scan),

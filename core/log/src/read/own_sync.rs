@@ -3,14 +3,14 @@
 
 use std::ops::Range;
 
-use super::LogFollower;
+use super::WatchedLog;
 use crate::checkpoint::{self, UNTRUSTED_CACHE};
 use crate::files::lock::{LockMark, LockOwner, lock_owner};
 use crate::runtime::error::{OrFail, Result};
 use crate::runtime::metrics;
 use crate::sys::disk::{Access, IfExists};
 
-impl LogFollower {
+impl WatchedLog {
     /// Whether no writer lives, and a sync by this process proves that the log is durable.
     ///
     /// After a failed sync it proves nothing, because the system has given up the pages that it

@@ -4,7 +4,7 @@ use std::ops::Deref;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{LogFollower, ReadableLog};
+use super::{ReadableLog, WatchedLog};
 use crate::options::StoreOptions;
 use crate::runtime::error::Result;
 use crate::runtime::metrics::Metrics;
@@ -15,29 +15,29 @@ use crate::sys::disk::OsDisk;
 #[derive(Debug)]
 pub struct ReadOnlyLog {
     readable: ReadableLog,
-    follower: Arc<LogFollower>,
+    watched: Arc<WatchedLog>,
 }
 
 impl ReadOnlyLog {
     pub(crate) fn open(path: &Path, options: &StoreOptions) -> Result<Self> {
-        let follower = LogFollower::open(&(Arc::new(OsDisk) as _), path, options)?;
-        follower.begin_watch(Box::new(|| ()));
-        let readable = ReadableLog::of_follower(&follower, options.crc_check_on_read());
-        Ok(Self { readable, follower })
+        let watched = WatchedLog::open(&(Arc::new(OsDisk) as _), path, options)?;
+        watched.begin_watch(Box::new(|| ()));
+        let readable = ReadableLog::of_watched(&watched, options.crc_check_on_read());
+        Ok(Self { readable, watched })
     }
 
     /// The metrics of the process that writes. `None` if there is none. Fails if their file cannot
     /// be read.
     pub fn metrics(&self) -> Result<Option<Metrics>> {
-        Ok(self.follower.metrics()?.map(|metrics| self.with_metrics_of_scans(metrics)))
+        Ok(self.watched.metrics()?.map(|metrics| self.with_metrics_of_scans(metrics)))
     }
 
     /// Ends all waits, lets later reads fail, and releases the files. Dropping the reader does
     /// this, too, but lets its scans keep the files.
     pub fn close(&self) {
-        self.follower.close();
+        self.watched.close();
         self.release_names();
-        self.follower.forget_files();
+        self.watched.forget_files();
     }
 }
 
@@ -51,6 +51,6 @@ impl Deref for ReadOnlyLog {
 
 impl Drop for ReadOnlyLog {
     fn drop(&mut self) {
-        self.follower.close();
+        self.watched.close();
     }
 }

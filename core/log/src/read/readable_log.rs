@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 use super::deletions::SavedDeletions;
 use super::end_by_time::EndByTime;
-use super::{DurableHere, DurableThere, LogFollower, OnDamage, ScanOptions};
+use super::{DurableHere, DurableThere, OnDamage, ScanOptions, WatchedLog};
 use crate::append::Appender;
 use crate::commit_log::presence::check_none_lost;
 use crate::commit_log::{
-    self, Batch, Deletions, FollowLog, MessageView, Scan, ScanContext, check_range,
+    self, Batch, Deletions, MessageView, Scan, ScanContext, ScanEnd, check_range,
 };
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::record::CrcCheck;
@@ -42,7 +42,7 @@ pub struct ReadableLog {
 #[derive(Debug, Clone)]
 pub(super) enum WrittenBy {
     ThisProcess(Arc<Appender>),
-    OtherProcess(Arc<LogFollower>),
+    OtherProcess(Arc<WatchedLog>),
 }
 
 impl ReadableLog {
@@ -59,10 +59,10 @@ impl ReadableLog {
     }
 
     #[doc(hidden)]
-    pub fn of_follower(follower: &Arc<LogFollower>, crc: CrcCheck) -> Self {
-        let files = Arc::clone(&follower.log);
-        let written_by = WrittenBy::OtherProcess(Arc::clone(follower));
-        let saved = SavedDeletions::new(&files, &follower.store_path, Some(follower));
+    pub fn of_watched(watched: &Arc<WatchedLog>, crc: CrcCheck) -> Self {
+        let files = Arc::clone(&watched.log);
+        let written_by = WrittenBy::OtherProcess(Arc::clone(watched));
+        let saved = SavedDeletions::new(&files, &watched.store_path, Some(watched));
         Self {
             files,
             crc,
@@ -85,15 +85,15 @@ impl ReadableLog {
     pub fn is_closed(&self) -> bool {
         match &self.written_by {
             WrittenBy::ThisProcess(appender) => appender.is_closed(),
-            WrittenBy::OtherProcess(follower) => follower.is_closed(),
+            WrittenBy::OtherProcess(watched) => watched.is_closed(),
         }
     }
 
     /// The physical offset at which the log begins. A reader looks for it at most every 10 ms.
     #[must_use]
     pub fn min_offset(&self) -> PhysicalOffset {
-        if let WrittenBy::OtherProcess(follower) = &self.written_by {
-            follower.look_at_files();
+        if let WrittenBy::OtherProcess(watched) = &self.written_by {
+            watched.refresh_files();
         }
         PhysicalOffset::new(self.files.min_offset())
     }
@@ -102,8 +102,8 @@ impl ReadableLog {
     /// last byte that can be read.
     #[must_use]
     pub fn max_offset(&self) -> PhysicalOffset {
-        if let WrittenBy::OtherProcess(follower) = &self.written_by {
-            follower.look();
+        if let WrittenBy::OtherProcess(watched) = &self.written_by {
+            watched.update_end();
         }
         PhysicalOffset::new(self.files.published())
     }
@@ -179,7 +179,7 @@ impl ReadableLog {
     #[doc(hidden)]
     pub fn scan_records(&self, from: PhysicalOffset) -> Result<Scan> {
         let scan = commit_log::open_scan(self.files_now()?, from, self.crc)?;
-        Ok(scan.following(self.readable_end()))
+        Ok(scan.with_end(self.readable_end()))
     }
 
     /// Like [`Self::scan`], with options: for one topic or key, between offsets or times,
@@ -221,8 +221,8 @@ impl ReadableLog {
             return self.scan_named(name, options);
         }
         let files = self.files_now()?;
-        if durable && let WrittenBy::OtherProcess(follower) = &self.written_by {
-            follower.check_files_again();
+        if durable && let WrittenBy::OtherProcess(watched) = &self.written_by {
+            watched.check_files_again();
         }
         let skips = on_damage == OnDamage::Skip;
         let crc = if skips { CrcCheck::Verify } else { self.crc };
@@ -253,7 +253,7 @@ impl ReadableLog {
         if let Some(name) = &options.held_name {
             scan = scan.holding(Arc::clone(name));
         }
-        Ok(scan.following(end))
+        Ok(scan.with_end(end))
     }
 
     /// Makes a new scan that reads forwards end where its options say.
@@ -269,17 +269,17 @@ impl ReadableLog {
                 return scan;
             }
             WrittenBy::ThisProcess(_) => None,
-            WrittenBy::OtherProcess(follower) => Some(follower.store_path.clone()),
+            WrittenBy::OtherProcess(watched) => Some(watched.store_path.clone()),
         };
         let end = EndByTime { files: Arc::clone(&self.files), until_ms, followed_store };
         scan.ending_if(move |border| end.is_reached(border))
     }
 
     /// Finds the present beginning and end of a log that another process writes.
-    pub(super) fn look_now(&self) {
-        if let WrittenBy::OtherProcess(follower) = &self.written_by {
-            follower.list_now();
-            follower.look();
+    pub(super) fn refresh_now(&self) {
+        if let WrittenBy::OtherProcess(watched) = &self.written_by {
+            watched.list_now();
+            watched.update_end();
         }
     }
 
@@ -300,19 +300,19 @@ impl ReadableLog {
     }
 
     /// The end of the log for scans. `None` if that is the committed position of this process.
-    fn readable_end(&self) -> Option<Arc<dyn FollowLog>> {
+    fn readable_end(&self) -> Option<Arc<dyn ScanEnd>> {
         match &self.written_by {
             WrittenBy::ThisProcess(_) => None,
-            WrittenBy::OtherProcess(follower) => Some(Arc::clone(follower) as _),
+            WrittenBy::OtherProcess(watched) => Some(Arc::clone(watched) as _),
         }
     }
 
     /// The end of the log for scans with the option `durable`.
     #[doc(hidden)]
-    pub fn durable_end(&self) -> Arc<dyn FollowLog> {
+    pub fn durable_end(&self) -> Arc<dyn ScanEnd> {
         match &self.written_by {
             WrittenBy::ThisProcess(_) => Arc::new(DurableHere(self.files.durable().clone())),
-            WrittenBy::OtherProcess(follower) => Arc::new(DurableThere(Arc::clone(follower))),
+            WrittenBy::OtherProcess(watched) => Arc::new(DurableThere(Arc::clone(watched))),
         }
     }
 
@@ -344,9 +344,9 @@ impl ReadableLog {
         let deadline = Instant::now().checked_add(timeout);
         Ok(match &self.written_by {
             WrittenBy::ThisProcess(_) => self.files.committed().wait_past(offset.get(), deadline),
-            WrittenBy::OtherProcess(follower) => {
-                follower.look();
-                follower.wait_past(offset.get(), deadline)
+            WrittenBy::OtherProcess(watched) => {
+                watched.update_end();
+                watched.wait_past(offset.get(), deadline)
             }
         })
     }
@@ -357,8 +357,8 @@ impl ReadableLog {
     pub fn check(&self) -> Result<()> {
         match &self.written_by {
             WrittenBy::ThisProcess(appender) => appender.check_readable(),
-            WrittenBy::OtherProcess(follower) if follower.is_closed() => {
-                let what = if follower.has_leader() { "store" } else { "reader" };
+            WrittenBy::OtherProcess(watched) if watched.is_closed() => {
+                let what = if watched.has_leader() { "store" } else { "reader" };
                 Err(Error::new(Status::StoreClosed, format!("the {what} was closed")))
             }
             WrittenBy::OtherProcess(_) => Ok(()),
@@ -384,9 +384,9 @@ impl ReadableLog {
     #[doc(hidden)]
     pub fn files_now(&self) -> Result<&Arc<MappedFileQueue>> {
         self.check()?;
-        if let WrittenBy::OtherProcess(follower) = &self.written_by {
-            follower.look();
-            FollowLog::check(&**follower)?;
+        if let WrittenBy::OtherProcess(watched) = &self.written_by {
+            watched.update_end();
+            ScanEnd::check(&**watched)?;
             self.files.check_after_end()?;
         }
         Ok(&self.files)
@@ -397,7 +397,7 @@ impl ReadableLog {
 fn reverse_range(
     files: &MappedFileQueue,
     options: &ScanOptions<'_>,
-    end: Option<&dyn FollowLog>,
+    end: Option<&dyn ScanEnd>,
 ) -> Result<Range<u64>> {
     let committed = files.committed().get();
     let from = options.from_offset.map_or(committed, PhysicalOffset::get);

@@ -8,7 +8,7 @@ use std::time::Instant;
 use super::readable_log::WrittenBy;
 use super::{ReadableLog, TailLimit};
 use crate::append::Pending;
-use crate::commit_log::FollowLog;
+use crate::commit_log::ScanEnd;
 use crate::flush::store_closed;
 use crate::runtime::error::Result;
 use crate::types::status::Status;
@@ -17,7 +17,7 @@ use crate::types::status::Status;
 #[derive(Debug, Clone)]
 pub struct SyncingEnd {
     log: ReadableLog,
-    durable: Arc<dyn FollowLog>,
+    durable: Arc<dyn ScanEnd>,
 }
 
 #[doc(hidden)]
@@ -26,13 +26,13 @@ impl ReadableLog {
     pub fn syncing_end(&self) -> Option<SyncingEnd> {
         let can_ask = match &self.written_by {
             WrittenBy::ThisProcess(_) => true,
-            WrittenBy::OtherProcess(follower) => follower.has_leader(),
+            WrittenBy::OtherProcess(watched) => watched.has_leader(),
         };
         can_ask.then(|| SyncingEnd { log: self.clone(), durable: self.durable_end() })
     }
 
     /// The [syncing end](Self::syncing_end) where there is one, and else the durable one.
-    pub fn durable_end_with_syncs(&self) -> Arc<dyn FollowLog> {
+    pub fn durable_end_with_syncs(&self) -> Arc<dyn ScanEnd> {
         self.syncing_end().map_or_else(|| self.durable_end(), |end| Arc::new(end))
     }
 
@@ -44,8 +44,8 @@ impl ReadableLog {
             WrittenBy::ThisProcess(appender) => {
                 Ok(Pending::of_group(appender.flush.sync.request_for_tails(), None, None))
             }
-            WrittenBy::OtherProcess(follower) => {
-                follower.leader().ok_or_else(store_closed)?.begin_sync_for_tails()
+            WrittenBy::OtherProcess(watched) => {
+                watched.leader().ok_or_else(store_closed)?.begin_sync_for_tails()
             }
         }
     }
@@ -67,17 +67,17 @@ impl SyncingEnd {
                 let in_queues = if takes_durable { log.durable() } else { log.committed() };
                 in_queues.get() < log.published()
             }
-            WrittenBy::OtherProcess(follower) => {
-                follower.look();
-                follower.log.committed().get() > TailLimit(Arc::clone(follower)).limit(0)
+            WrittenBy::OtherProcess(watched) => {
+                watched.update_end();
+                watched.log.committed().get() > TailLimit(Arc::clone(watched)).limit(0)
             }
         }
     }
 }
 
-impl FollowLog for SyncingEnd {
-    fn look(&self) {
-        self.durable.look();
+impl ScanEnd for SyncingEnd {
+    fn update_end(&self) {
+        self.durable.update_end();
     }
 
     fn limit(&self, position: u64) -> u64 {
@@ -90,7 +90,7 @@ impl FollowLog for SyncingEnd {
             WrittenBy::ThisProcess(appender) => {
                 appender.commit_log.files().committed().wait_past(position, deadline)
             }
-            WrittenBy::OtherProcess(follower) => follower.wait_past(position, deadline),
+            WrittenBy::OtherProcess(watched) => watched.wait_past(position, deadline),
         }
     }
 

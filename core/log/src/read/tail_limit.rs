@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::LogFollower;
+use super::WatchedLog;
 use crate::checkpoint::{Checkpoint, Notes, UNTRUSTED_CACHE};
-use crate::commit_log::FollowLog;
+use crate::commit_log::ScanEnd;
 use crate::files::lock::is_locked;
 use crate::runtime::error::Result;
 use crate::runtime::metrics::RemoteWriter;
@@ -17,7 +17,7 @@ pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The end that another process allows to tails. It shows it in the file `metrics`.
 #[derive(Debug)]
-pub struct TailLimit(pub Arc<LogFollower>);
+pub struct TailLimit(pub Arc<WatchedLog>);
 
 impl TailLimit {
     pub fn is_past(&self, position: u64) -> bool {
@@ -25,30 +25,30 @@ impl TailLimit {
             || self.check().is_err()
     }
 
-    /// Like [`FollowLog::limit`], but notices at once that the writer has died. Fails if the rest
+    /// Like [`ScanEnd::limit`], but notices at once that the writer has died. Fails if the rest
     /// of the log then cannot be synced.
     pub fn limit_now(&self, position: u64) -> Result<u64> {
-        let Self(follower) = self;
+        let Self(watched) = self;
         let limit = self.limit(position);
-        if limit >= follower.log.committed().get() || is_locked(&follower.store_path) {
+        if limit >= watched.log.committed().get() || is_locked(&watched.store_path) {
             return Ok(limit);
         }
-        follower.checked_limit.lock().checked_at = None;
+        watched.checked_limit.lock().checked_at = None;
         let limit = self.limit(position);
-        follower.check_own_sync().map(|()| limit)
+        watched.check_own_sync().map(|()| limit)
     }
 }
 
-impl FollowLog for TailLimit {
-    fn look(&self) {
-        self.0.look();
+impl ScanEnd for TailLimit {
+    fn update_end(&self) {
+        self.0.update_end();
     }
 
     fn limit(&self, _position: u64) -> u64 {
-        let Self(follower) = self;
-        match follower.shown_limit() {
-            Some(limit) if limit >= follower.log.committed().get() => limit,
-            Some(limit) => follower.check_limit(limit),
+        let Self(watched) = self;
+        match watched.shown_limit() {
+            Some(limit) if limit >= watched.log.committed().get() => limit,
+            Some(limit) => watched.check_limit(limit),
             None => u64::MAX,
         }
     }
@@ -71,7 +71,7 @@ pub(super) struct CheckedLimit {
     effective: u64,
 }
 
-impl LogFollower {
+impl WatchedLog {
     /// The limit in the file `metrics`. A writer creates that file before it appends. So if it is
     /// missing, this looks for it again only when the log has grown.
     fn shown_limit(&self) -> Option<u64> {

@@ -10,7 +10,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::LogFollower;
+use super::WatchedLog;
 use super::follow::{LIST_SOON, Stop};
 use crate::commit_log::last_shutdown::ends_in_zero;
 use crate::files::codec::RecordView;
@@ -35,7 +35,7 @@ struct Walked {
     readable_end: u64,
 }
 
-impl LogFollower {
+impl WatchedLog {
     /// Moves the readable end past the records that were stored after it. Stops before a marked
     /// batch that lacks its end, because recovery will remove it. No crash can cut the log
     /// before `kept`. `listed` is the time at which the log's files were last listed.

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::LogFollower;
+use super::WatchedLog;
 use crate::files::mapped::list_files;
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::sys::sync::Mutex;
@@ -16,12 +16,12 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 struct Watcher {
-    watched: Vec<Watched>,
+    watches: Vec<Watch>,
     thread: Option<ServiceThread>,
 }
 
-struct Watched {
-    follower: Arc<LogFollower>,
+struct Watch {
+    watched: Arc<WatchedLog>,
     /// Where its log began at the last look.
     log_min: u64,
     on_removal: Box<dyn Fn() + Send>,
@@ -29,8 +29,8 @@ struct Watched {
 
 static WATCHER: ProcessLocal<Mutex<Watcher>> = ProcessLocal::new();
 
-impl LogFollower {
-    /// The thread calls `on_removal` when the log begins later. Without the thread, the follower
+impl WatchedLog {
+    /// The thread calls `on_removal` when the log begins later. Without the thread, the reader
     /// still notices removed files in its next call.
     pub fn begin_watch(self: &Arc<Self>, on_removal: Box<dyn Fn() + Send>) {
         if self.has_fixed_files {
@@ -38,7 +38,7 @@ impl LogFollower {
         }
         let mut watcher = WATCHER.get().lock();
         let log_min = self.log.min_offset();
-        watcher.watched.push(Watched { follower: Arc::clone(self), log_min, on_removal });
+        watcher.watches.push(Watch { watched: Arc::clone(self), log_min, on_removal });
         if watcher.thread.is_none() && NoFork::install() {
             let on_panic = |message: String| tracing::error!(message, "cairn-watch panicked");
             watcher.thread =
@@ -46,11 +46,11 @@ impl LogFollower {
         }
     }
 
-    /// When this returns, the thread has no reference to the follower.
+    /// When this returns, the thread has no reference to the reader.
     pub(super) fn end_watch(&self) {
         let mut watcher = WATCHER.get().lock();
-        watcher.watched.retain(|it| !std::ptr::eq(&*it.follower, self));
-        let unused = if watcher.watched.is_empty() { watcher.thread.take() } else { None };
+        watcher.watches.retain(|it| !std::ptr::eq(&*it.watched, self));
+        let unused = if watcher.watches.is_empty() { watcher.thread.take() } else { None };
         // The thread may wait for the lock.
         drop(watcher);
         drop(unused);
@@ -74,11 +74,11 @@ impl LogFollower {
 
 fn run(signal: &Signal) {
     while !signal.rest(INTERVAL) {
-        for Watched { follower, log_min, on_removal } in &mut WATCHER.get().lock().watched {
+        for Watch { watched, log_min, on_removal } in &mut WATCHER.get().lock().watches {
             // A child can use the readers of its parent.
             let Some(_no_fork) = NoFork::begin() else { continue };
-            follower.unmap_removed();
-            let min = follower.log.min_offset();
+            watched.unmap_removed();
+            let min = watched.log.min_offset();
             if std::mem::replace(log_min, min) != min {
                 on_removal();
             }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Removal, Remover};
 use crate::files::mapped::MappedFile;
-use crate::followers::{CATCH_UP_OR_DELETE, Followed, followed_before};
+use crate::followers::{CATCH_UP_OR_DELETE, FollowerProgress, followed_before};
 use crate::runtime::error::Result;
 use crate::runtime::periodic::PAUSE_AFTER_ERROR;
 use crate::runtime::pool::{Needs, Next, Service};
@@ -17,19 +17,21 @@ impl Remover {
     /// room of the file is needed.
     pub fn is_behind_followers(&self, file: &MappedFile) -> Result<bool> {
         let followed = followed_before(self.appender.commit_log.files(), file.end())?;
-        if let Followed::Needed(keeper) = &followed
+        if let FollowerProgress::Needed(keeper) = &followed
             && (self.appender.is_log_full() || !self.appender.space.has_spare_room())
         {
             self.warn_of_kept(file, &format!("{keeper}; {CATCH_UP_OR_DELETE}"));
         }
-        Ok(matches!(followed, Followed::Passed))
+        Ok(matches!(followed, FollowerProgress::Passed))
     }
 
     /// Returns why a file must stay, if a name has not passed it.
     pub fn wait_for_followers(&self, file: &MappedFile) -> Result<Removal> {
         Ok(match followed_before(self.appender.commit_log.files(), file.end())? {
-            Followed::Needed(keeper) => Removal::Blocked(format!("{keeper}; {CATCH_UP_OR_DELETE}")),
-            Followed::ByNobody | Followed::Passed => Removal::Allowed,
+            FollowerProgress::Needed(keeper) => {
+                Removal::Blocked(format!("{keeper}; {CATCH_UP_OR_DELETE}"))
+            }
+            FollowerProgress::ByNobody | FollowerProgress::Passed => Removal::Allowed,
         })
     }
 

@@ -15,7 +15,7 @@ use crate::append::{Appender, Caller};
 use crate::checkpoint::CheckpointFile;
 use crate::files::lock::{LockMark, mark_removal};
 use crate::files::mapped::{MappedFile, QueuePaths};
-use crate::followers::{Followed, followed_before};
+use crate::followers::{FollowerProgress, followed_before};
 use crate::options::RetentionRule;
 use crate::runtime::error::Result;
 use crate::sys::sync::Mutex;
@@ -152,7 +152,7 @@ impl Remover {
         self.appender.commit_log.block_index().forget(oldest);
         let path = oldest.path().display();
         tracing::info!(%path, "a commit log file was removed");
-        if let Ok(Followed::Needed(keeper)) = followed {
+        if let Ok(FollowerProgress::Needed(keeper)) = followed {
             tracing::warn!(%path, "a log file was removed, although {keeper}");
         }
         Ok(())

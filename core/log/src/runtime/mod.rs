@@ -1,5 +1,6 @@
 //! What every service needs: errors, threads, metrics, and positions to wait for.
 
+pub mod diagnostics;
 pub mod error;
 pub mod fence;
 pub mod metrics;

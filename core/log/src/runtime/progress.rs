@@ -104,7 +104,7 @@ impl Reporter {
     }
 
     /// Sets how many bytes are done. This is cheap and can be called often.
-    pub fn look(&mut self, done: u64) {
+    pub fn advance(&mut self, done: u64) {
         self.done = done.clamp(self.done, self.total.max(self.done));
         let now = Instant::now();
         if now.duration_since(self.traced) >= TRACE_EVERY {
@@ -157,7 +157,7 @@ mod tests {
         let mut reporter = Reporter::new(&listener);
         reporter.begin(RecoveryPhase::Log, 1000);
         for done in 0..=1000 {
-            reporter.look(done);
+            reporter.advance(done);
             std::thread::sleep(Duration::from_micros(300));
         }
         let max = started.elapsed().as_millis() / TELL_EVERY.as_millis();

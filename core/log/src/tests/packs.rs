@@ -2,10 +2,11 @@
 
 use super::scene::Scene;
 use crate::append::{Finish, Limits};
+use crate::bindings::{FirstMessage, ReadInto};
 use crate::files::codec::content::compressed;
 use crate::{
-    Compression, EncodedBatch, Filter, FirstMessage, FlushMode, Log, Message, MessageView,
-    PROPERTY_PACK, PhysicalOffset, QueueOffset, ScanOptions, Sink, Status, encode_batch,
+    Compression, EncodedBatch, Filter, FlushMode, Log, Message, MessageView, PROPERTY_PACK,
+    PhysicalOffset, QueueOffset, ScanOptions, Status, encode_batch,
 };
 
 const METHODS: [(Compression, i32); 2] = [(Compression::Lz4, 0x101), (Compression::Zstd, 0x201)];
@@ -89,7 +90,7 @@ fn a_view_that_is_used_again_forgets_the_body_that_it_has_decompressed() {
     let mut scan = log.scan(log.min_offset()).unwrap();
     let mut views = Vec::new();
     for body in &bodies {
-        let sink = Sink::Views { views: &mut views, max: 1 };
+        let sink = ReadInto::Views { views: &mut views, max: 1 };
         scan.read_ahead(FirstMessage::Search, usize::MAX, sink).unwrap();
         assert_eq!(views[0].body(), body);
     }
@@ -121,7 +122,10 @@ fn the_messages_of_a_pack_have_their_own_fields_and_those_of_the_pack() {
         assert_eq!(Some(message.born_host()), born_host);
         assert_eq!(message.queue_offset(), placed.queue_offset);
         assert_eq!(message.prepared_transaction_offset(), 0);
-        assert_eq!(crate::CopiedRecord::new(message.bytes()).unwrap().record().body(), body);
+        assert_eq!(
+            crate::bindings::CopiedRecord::new(message.bytes()).unwrap().record().body(),
+            body
+        );
         assert_eq!(message.unpack().unwrap()[0].bytes(), message.bytes());
     }
     assert_eq!((messages[1].flag(), messages[1].tag().unwrap()), (7, "paid".into()));
@@ -194,7 +198,7 @@ fn a_pack_with_fewer_bytes_than_messages_comes_whole_unless_the_option_is_named(
 
         // No other scan could continue after a part of them.
         let mut scan = log.scan_with(&unpacking().reverse(reverse)).unwrap();
-        let filled = scan.read_ahead(FirstMessage::Search, 1, Sink::Function(&mut |_| true));
+        let filled = scan.read_ahead(FirstMessage::Search, 1, ReadInto::Function(&mut |_| true));
         assert_eq!(filled.unwrap().count, 2000);
     }
     assert_eq!(log.read_at(at(1)).unwrap_err().status(), Status::NotARecord);
@@ -243,7 +247,7 @@ fn a_read_holds_one_large_pack_at_a_time() {
     let mut scan = log.scan_with(&unpacking()).unwrap();
     let mut messages = Vec::new();
     for expected in [3, 3, 3, 0] {
-        let sink = Sink::Views { views: &mut messages, max: 64 };
+        let sink = ReadInto::Views { views: &mut messages, max: 64 };
         scan.read_ahead(FirstMessage::Search, usize::MAX, sink).unwrap();
         assert_eq!(messages.len(), expected);
     }

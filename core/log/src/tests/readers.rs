@@ -6,9 +6,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::scene::Scene;
-use crate::commit_log::FollowLog;
+use crate::commit_log::ScanEnd;
 use crate::files::codec::record::masked_crc;
-use crate::read::LogFollower;
+use crate::read::WatchedLog;
 use crate::sys::boot_id;
 use crate::test_hooks::fault_disk::FaultDisk;
 use crate::{FlushMode, Log, Message, PhysicalOffset, ReadOnlyLog};
@@ -65,13 +65,13 @@ fn an_idle_look_needs_no_system_call() {
     let scene = scene(64 << 10);
     let log = scene.open().unwrap();
     let disk = FaultDisk::default();
-    let follower = LogFollower::open(&(Arc::new(disk.clone()) as _), scene.path(), &scene.options);
-    let follower = follower.unwrap();
+    let watched = WatchedLog::open(&(Arc::new(disk.clone()) as _), scene.path(), &scene.options);
+    let watched = watched.unwrap();
     // Some looks list the files, because that is due.
     let has_free_look = || {
         (0..1000).any(|_| {
             disk.forget_calls();
-            follower.look();
+            watched.update_end();
             disk.made_count() == 0
         })
     };

@@ -48,7 +48,7 @@ impl Waiting for Cluster {
         }
         // The notifications of these messages may still be on their way, so each consumer asks all
         // its queues again.
-        self.consumers().iter().for_each(|consumer| consumer.session.look_everywhere());
+        self.consumers().iter().for_each(|consumer| consumer.session.poll_all_brokers());
         Ok(is_done)
     }
 

@@ -9,7 +9,7 @@ use cairnlog_log::MessageView;
 
 use super::Session;
 use super::leases::{Blame, Ending, Handle, Job, State};
-use super::sources::LOOK_EVERY;
+use super::sources::CHECK_INTERVAL;
 use crate::backend::WarningLimit;
 use crate::cluster::client::{
     Peer, is_of_missing_queue, is_unanswered, missing_queue, now_ms, once_stored,
@@ -269,7 +269,7 @@ impl Session {
         let now = Instant::now();
         let Some(lease) = leases.get_held(id) else { return Ok(false) };
         (lease.state, lease.owed) = (State::Deferred, Some((ending, now)));
-        leases.look_at(now);
+        leases.check_by(now);
         drop(leases);
         self.keeper.wakeup();
         Ok(true)
@@ -297,7 +297,7 @@ impl Session {
         let Some((handle, job, is_repeated)) = begun else { return Ok(false) };
         let ended = self.carry_out(&handle, &job, &ending, is_repeated);
         let mut leases = self.leases.lock();
-        let again_at = Instant::now() + LOOK_EVERY;
+        let again_at = Instant::now() + CHECK_INTERVAL;
         match (&ended, leases.all.get_mut(&id)) {
             (Ok(state), _) => leases.end(id, *state),
             (Err(error), Some(lease)) => {
@@ -305,7 +305,7 @@ impl Session {
                 lease.has_failed_to_end = true;
                 lease.owed = is_unanswered(error).then_some((ending, again_at));
                 leases.last_error = Some(error.clone());
-                leases.look_at(again_at);
+                leases.check_by(again_at);
             }
             (Err(_), None) => {}
         }

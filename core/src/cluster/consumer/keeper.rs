@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::Session;
 use super::leases::{Blame, Ending, Handle, Job, Lease, State};
 use super::side_by_side::MAX_AT_ONCE;
-use super::sources::LOOK_EVERY;
+use super::sources::CHECK_INTERVAL;
 use crate::cluster::client::{Answer, Call, Client, RETRY_AFTER, Slot};
 use crate::collections::{OrderedMap, Sort};
 use crate::delivery::group::{Failure, Reason, TIMED_OUT, first_id, warn_of_long_job};
@@ -41,7 +41,7 @@ impl Session {
         let mut pause = None;
         while signal.wait(pause) != Wake::Stopped {
             let is_all_sent = self.send_ends();
-            self.look_after_leases();
+            self.renew_leases();
             self.changed.count_up();
             let next = self.leases.lock().next_look;
             pause = next.map(|next| next.saturating_duration_since(Instant::now()));
@@ -167,7 +167,7 @@ impl Session {
     }
 
     /// Renews leases of which half is over, and ends those whose visibility timeout has passed.
-    fn look_after_leases(&self) {
+    fn renew_leases(&self) {
         let mut leases = self.leases.lock();
         let now = Instant::now();
         let length = self.lease();
@@ -216,7 +216,7 @@ impl Session {
         let mut leases = self.leases.lock();
         let now = Instant::now();
         let time_of = |lease: &Lease| {
-            let pause = if lease.handle.broker.is_down() { LOOK_EVERY } else { RETRY_AFTER };
+            let pause = if lease.handle.broker.is_down() { CHECK_INTERVAL } else { RETRY_AFTER };
             let renewal =
                 [lease.ends.checked_sub(length / 2), lease.due].into_iter().flatten().min();
             match &lease.owed {
@@ -227,7 +227,7 @@ impl Session {
             }
         };
         if let Some(next) = leases.all.values().filter(|it| it.is_running()).map(time_of).min() {
-            leases.look_at(next);
+            leases.check_by(next);
         }
     }
 

@@ -150,12 +150,12 @@ impl Leases {
         static IDS: AtomicU64 = AtomicU64::new(0);
         let id = IDS.fetch_add(1, Ordering::Relaxed);
         lease.due_unless_kept = lease.due.take_if(|_| self.keeps);
-        self.look_at(lease.due.map_or(renew_at, |due| due.min(renew_at)));
+        self.check_by(lease.due.map_or(renew_at, |due| due.min(renew_at)));
         self.all.insert(id, lease);
         id
     }
 
-    pub(super) fn look_at(&mut self, time: Instant) {
+    pub(super) fn check_by(&mut self, time: Instant) {
         self.next_look = Some(self.next_look.map_or(time, |next| next.min(time)));
     }
 
@@ -185,7 +185,7 @@ impl Leases {
     pub(super) fn end_keeping(&mut self) -> bool {
         let held = self.all.values_mut().filter(|lease| lease.state == State::Held);
         let dues = held.filter_map(|it| Some(*it.due.insert(it.due_unless_kept.take()?)));
-        dues.min().inspect(|due| self.look_at(*due)).is_some()
+        dues.min().inspect(|due| self.check_by(*due)).is_some()
     }
 
     /// The jobs without a time limit that have run for long, each only once.
@@ -203,7 +203,7 @@ impl Leases {
         }
         let Some(lease) = self.get_held(id) else { return false };
         lease.due = lease.due.and(Instant::now().checked_add(time));
-        lease.due.into_iter().for_each(|due| self.look_at(due));
+        lease.due.into_iter().for_each(|due| self.check_by(due));
         true
     }
 

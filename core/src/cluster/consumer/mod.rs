@@ -223,7 +223,7 @@ impl Session {
     }
 
     /// Lets the next poll ask each broker.
-    pub(super) fn look_everywhere(&self) {
+    pub(super) fn poll_all_brokers(&self) {
         self.scheduler.lock().doubt_all();
         self.changed.count_up();
     }

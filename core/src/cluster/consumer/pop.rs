@@ -9,7 +9,7 @@ use cairnlog_log::MessageView;
 use super::Session;
 use super::leases::{Ending, Handle, Job, Lease, Leases, State};
 use super::scheduler::Popped;
-use super::sources::{Content, LOOK_EVERY, Source};
+use super::sources::{CHECK_INTERVAL, Content, Source};
 use crate::cluster::client::{Answer, Call, Records, code, is_unanswered, now_ms};
 use crate::delivery::group::rules::record::is_retry;
 use crate::delivery::group::{
@@ -153,7 +153,7 @@ impl Session {
         let count = options.per_poll(max_messages).min(per_pop).min(room);
         if count == 0 || self.is_stopped.load(Ordering::SeqCst) {
             let allowed_at = self.rate().and_then(|rate| leases.window.allowed_at(rate));
-            return Err(allowed_at.unwrap_or(now + LOOK_EVERY));
+            return Err(allowed_at.unwrap_or(now + CHECK_INTERVAL));
         }
         Ok(count)
     }

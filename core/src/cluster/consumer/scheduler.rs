@@ -16,7 +16,7 @@
 use std::time::{Duration, Instant};
 
 use super::leases::Handle;
-use super::sources::{ALL_QUEUES, LOOK_EVERY, Source};
+use super::sources::{ALL_QUEUES, CHECK_INTERVAL, Source};
 
 /// The least time between two POPs of a source that are in flight together. A broker returns
 /// nothing for a POP that arrives while it serves another one for that queue.
@@ -268,7 +268,7 @@ impl Scheduler {
         it.was_asked = true;
         it.misses = it.misses.saturating_add(1);
         it.not_before = match popped {
-            Popped::Failed => Some(now + LOOK_EVERY),
+            Popped::Failed => Some(now + CHECK_INTERVAL),
             _ if it.misses == 1 => None,
             // A broker can notify again and again of messages that POP does not return.
             _ => Some(now + Duration::from_micros(250) * ((1 << it.misses.min(7)) - 1)),
@@ -277,7 +277,7 @@ impl Scheduler {
 
     /// Chooses the sources about which the consumer knows less than a probe would tell.
     pub(super) fn begin_probes(&mut self, now: Instant) -> Vec<SourceRequest> {
-        let valid_for = self.round_trip.min(LOOK_EVERY) + WAKE_WITHIN;
+        let valid_for = self.round_trip.min(CHECK_INTERVAL) + WAKE_WITHIN;
         let mut requests = Vec::new();
         for (index, it) in self.all.iter_mut().enumerate().filter(|(_, it)| it.is_reachable()) {
             if it.state == State::Unknown || it.watch_at().is_some_and(|at| at + valid_for < now) {
@@ -403,7 +403,7 @@ impl Scheduler {
     pub(super) fn next_at(&self, now: Instant) -> Instant {
         let times = self.all.iter().flat_map(|it| [it.not_before, it.overlap_at(), it.watch_at()]);
         let times = times.chain(self.topics.iter().map(|it| it.scan_at));
-        times.flatten().filter(|at| *at > now).fold(now + LOOK_EVERY, Instant::min)
+        times.flatten().filter(|at| *at > now).fold(now + CHECK_INTERVAL, Instant::min)
     }
 }
 

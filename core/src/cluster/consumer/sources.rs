@@ -12,7 +12,7 @@ use crate::types::names::{cluster_retry_topic, retry_topics};
 /// All queues of a topic on a broker.
 pub(super) const ALL_QUEUES: i32 = -1;
 /// How soon an idle consumer looks for new routes, and for brokers that are up again.
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(500);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A topic on a broker. With priorities or retries, one of its queues.
 #[derive(Debug, Clone)]
@@ -90,7 +90,7 @@ impl Session {
         let is_complete = matches!(searched, Ok(true));
         let mut discovery = self.discovery.lock();
         if discovery.searches == search {
-            discovery.again_at = (!is_complete).then(|| Instant::now() + LOOK_EVERY);
+            discovery.again_at = (!is_complete).then(|| Instant::now() + CHECK_INTERVAL);
             let mut scheduler = self.scheduler.lock();
             if searched.is_ok() {
                 scheduler.drop_all();

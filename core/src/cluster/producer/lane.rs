@@ -55,7 +55,7 @@ impl Lane {
     }
 
     /// Ends its lingering if it is time for that.
-    pub(super) fn look_at(&mut self, now: Instant) {
+    pub(super) fn end_lingering_if_due(&mut self, now: Instant) {
         self.lingers_until.take_if(|end| *end <= now || self.queued.len() >= self.expected);
     }
 

@@ -91,7 +91,7 @@ impl Lanes {
         }
         let now = Instant::now();
         lanes.retain(|key, lane| {
-            lane.look_at(now);
+            lane.end_lingering_if_due(now);
             let is_paused = lane.paused_until().is_some_and(|end| end > now);
             while !is_paused && lane.has_room(key) && !lane.queued.is_empty() {
                 self.send(key, lane);

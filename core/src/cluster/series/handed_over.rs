@@ -25,7 +25,7 @@ use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
 /// The pause after the control records of a topic could not be read.
-const LOOK_AGAIN_MS: i64 = 5000;
+const RECHECK_MS: i64 = 5000;
 
 impl Series {
     fn timers(&self) -> Timers<'_> {
@@ -166,7 +166,7 @@ impl Series {
         for (topic, _) in looks.into_iter().filter(|(_, due_ms)| *due_ms <= now_ms()) {
             let next_ms = self.continue_listed_in(&topic).unwrap_or_else(|error| {
                 tracing::debug!(%error, topic, "cannot look for series from before a handover");
-                now_ms() + LOOK_AGAIN_MS
+                now_ms() + RECHECK_MS
             });
             if let Some(due_ms) = self.state.lock().control_due_ms.get_mut(&topic) {
                 *due_ms = next_ms;
@@ -179,7 +179,7 @@ impl Series {
         let mut next_ms = i64::MAX;
         for broker in self.offsets.queues.brokers_of(topic)? {
             if broker.is_down() {
-                next_ms = next_ms.min(now_ms() + LOOK_AGAIN_MS);
+                next_ms = next_ms.min(now_ms() + RECHECK_MS);
                 continue;
             }
             for (key, control) in self.control_records(&broker, &key_of_all_series(topic))? {
@@ -189,7 +189,7 @@ impl Series {
                 }
                 match self.listed_run(&broker, topic, &control)? {
                     Some(run) if run.due_ms <= now_ms() => self.continue_after(&run)?,
-                    Some(run) => next_ms = next_ms.min(run.due_ms.max(now_ms() + LOOK_AGAIN_MS)),
+                    Some(run) => next_ms = next_ms.min(run.due_ms.max(now_ms() + RECHECK_MS)),
                     None => {}
                 }
             }

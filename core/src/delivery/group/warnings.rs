@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::runtime::diagnostics::CRASHING_JOB;
+
 /// The log and the page warn of a job without a time limit that has run for so long.
 #[doc(hidden)]
 pub const LONG_JOB: Duration = Duration::from_mins(15);
@@ -29,9 +31,8 @@ pub(crate) fn warn_of_blocking_job(group: &str, topic: &str, id: &str, attempts:
 }
 
 /// A message of an orderly queue is delivered again, after its worker has ended so many times.
-/// Python passes on a line with the field `crashes` before it lets the job run.
 pub(crate) fn warn_of_crashing_job(group: &str, topic: &str, id: &str, crashes: u32) {
     let what = "a message ends its worker, and blocks its orderly queue until it succeeds, reaches \
                 a max_crashes that you name, or is cancelled";
-    tracing::warn!(group, topic, id, crashes, "{what}");
+    tracing::warn!(name: CRASHING_JOB, group, topic, id, crashes, "{what}");
 }

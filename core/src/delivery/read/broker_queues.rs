@@ -3,13 +3,13 @@
 
 use cairnlog_log::internals::{Checkpoint, Records, find_at, is_border};
 
-use super::Follower;
+use super::WatchedStore;
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::{AbortMarker, is_locked};
 use crate::runtime::error::Result;
 
 /// A look loads every queue. So the next one is due only when the log has grown by so much.
-const GROWTH_PER_LOOK_BYTES: u64 = 64 << 20;
+const GROWTH_PER_CHECK_BYTES: u64 = 64 << 20;
 
 /// The result of a look at all queues.
 #[derive(Debug, Clone, Copy)]
@@ -20,7 +20,7 @@ pub(super) struct Filled {
     log_end: u64,
 }
 
-impl Follower {
+impl WatchedStore {
     /// Looks at the queues, unless the `last` look is still of use.
     pub(super) fn find_filled(
         &self,
@@ -29,7 +29,7 @@ impl Follower {
     ) -> Result<Filled> {
         let log = &self.log;
         let log_end = log.committed().get();
-        let is_recent = |it: &Filled| log_end.saturating_sub(it.log_end) < GROWTH_PER_LOOK_BYTES;
+        let is_recent = |it: &Filled| log_end.saturating_sub(it.log_end) < GROWTH_PER_CHECK_BYTES;
         if let Some(last) = last.filter(is_recent) {
             return Ok(last);
         }

@@ -1,18 +1,18 @@
-//! Adds the queues and the index to a [`LogFollower`].
+//! Adds the queues and the index to a [`WatchedLog`].
 
 use std::ops::Deref;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 
-use cairnlog_log::internals::{FollowLog, LastLook, LogFollower, find_at};
+use cairnlog_log::internals::{LastRefresh, ScanEnd, WatchedLog, find_at};
 
 use super::gap::QueueGaps;
 use super::locator::QueueCheck;
 use super::tail_keys::TailKeys;
 use super::tail_poller::TailPoller;
-use super::{Follower, LeaderLog};
+use super::{LeaderLog, WatchedStore};
 use crate::collections::OrderedMap;
-use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, FollowedLog};
+use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, WatchedLogBounds};
 use crate::indexes::index::Index;
 use crate::runtime::error::Result;
 use crate::state::ConsumerOffsets;
@@ -21,22 +21,22 @@ use crate::sys::sync::Mutex;
 /// The groups of the topics for which a caller has asked since the last look.
 #[derive(Debug, Default)]
 pub(super) struct KnownGroups {
-    last: LastLook,
+    last: LastRefresh,
     of_topics: OrderedMap<String, Vec<String>>,
 }
 
-impl Deref for Follower {
-    type Target = LogFollower;
+impl Deref for WatchedStore {
+    type Target = WatchedLog;
 
-    fn deref(&self) -> &LogFollower {
+    fn deref(&self) -> &WatchedLog {
         &self.of_log
     }
 }
 
-impl Follower {
+impl WatchedStore {
     /// Its owner must close it.
     pub(crate) fn new(
-        of_log: Arc<LogFollower>,
+        of_log: Arc<WatchedLog>,
         queues: &Arc<ConsumeQueues>,
         index: Option<&Arc<Index>>,
     ) -> Self {
@@ -105,12 +105,12 @@ impl Follower {
     }
 
     /// Looks for new queues.
-    pub(crate) fn look_for_queues(&self) -> Result<()> {
+    pub(crate) fn find_queues(&self) -> Result<()> {
         self.queues.follow_all(self)
     }
 
     /// Looks for new queues of one topic.
-    pub(super) fn look_for_queues_of(&self, topic: &str) -> Result<()> {
+    pub(super) fn find_queues_of(&self, topic: &str) -> Result<()> {
         self.queues.follow_topic(topic, self)
     }
 
@@ -119,7 +119,7 @@ impl Follower {
         let log_min = self.log.min_offset();
         let mut known = self.known_groups.lock();
         if known.last.is_old(log_min) {
-            *known = KnownGroups { last: LastLook::now(log_min), of_topics: OrderedMap::new() };
+            *known = KnownGroups { last: LastRefresh::now(log_min), of_topics: OrderedMap::new() };
         }
         let read = || {
             let offsets = ConsumerOffsets::read(&self.store_path);
@@ -129,13 +129,13 @@ impl Follower {
     }
 }
 
-impl FollowedLog for Follower {
+impl WatchedLogBounds for WatchedStore {
     fn min(&self) -> u64 {
         self.log.min_offset()
     }
 
     fn end_now(&self) -> u64 {
-        self.look();
+        self.update_end();
         self.log.committed().get()
     }
 

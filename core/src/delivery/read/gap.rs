@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 
 use cairnlog_log::internals::{Records, read_checkpoint_if_possible};
 
-use super::{Follower, Reading, Source};
+use super::{Reading, Source, WatchedStore};
 use crate::files::codec::MAX_INDEX;
 use crate::files::codec::record::CrcCheck;
 use crate::indexes::consume_queue::{ConsumeQueue, DecodedUnit, Units};
@@ -69,8 +69,8 @@ impl Reading {
         match &self.source {
             // An open store does not build queue files again.
             Source::Dispatcher(_) => Ok(false),
-            Source::Follower(follower) => {
-                let will_come = follower.will_come(queue, lacked)?;
+            Source::WatchedStore(watched) => {
+                let will_come = watched.will_come(queue, lacked)?;
                 if will_come {
                     self.check_queues(Some(queue.topic()), Some(queue.queue_id()))?;
                 }
@@ -88,24 +88,24 @@ impl Reading {
         number: u64,
         rest: Range<u64>,
     ) -> Result<bool> {
-        let Source::Follower(follower) = &self.source else { return Ok(false) };
+        let Source::WatchedStore(watched) = &self.source else { return Ok(false) };
         // A process that builds the queue again writes this unit before the last one.
-        Ok(follower.accepts_lost_queues.load(Ordering::Relaxed)
+        Ok(watched.accepts_lost_queues.load(Ordering::Relaxed)
             || !queue.has(rest.end.saturating_sub(1))?
             || queue.unit(number)? != DecodedUnit::Free
-            || !follower.has_leader() && !follower.was_synced(queue, rest.start)?)
+            || !watched.has_leader() && !watched.was_synced(queue, rest.start)?)
     }
 
     /// Whether the log has a message of a queue at `index` or later, where `index` is after the end
     /// of the queue. Always false for an open store, which knows these messages from
     /// [`Reading::appended_end`].
     pub(super) fn has_in_log(&self, queue: &ConsumeQueue, index: u64) -> Result<bool> {
-        let Source::Follower(follower) = &self.source else {
+        let Source::WatchedStore(watched) = &self.source else {
             return Ok(false);
         };
         let min = self.log.min_offset();
         let from = queue.physical_offset_before(queue.range().end)?.unwrap_or(min).max(min);
-        Ok(follower.find_in_log(queue, index, from)?.is_some())
+        Ok(watched.find_in_log(queue, index, from)?.is_some())
     }
 
     /// Whether a wait for a queue offset is over. If the look fails, the next read reports why.
@@ -135,7 +135,7 @@ impl Reading {
     }
 }
 
-impl Follower {
+impl WatchedStore {
     /// Whether the log has a message at one of the queue offsets that a queue lacks.
     fn will_come(&self, queue: &ConsumeQueue, lacked: Range<u64>) -> Result<bool> {
         if lacked.end == queue.range().start && queue.begins_after_a_unit()? {

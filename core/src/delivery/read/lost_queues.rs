@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use cairnlog_log::internals::{Notes, Records, has_queues, read_checkpoint_if_possible};
 
-use super::Follower;
+use super::WatchedStore;
 use crate::collections::OrderedMap;
 use crate::files::codec::MAX_INDEX;
 use crate::files::codec::record::CrcCheck;
@@ -40,7 +40,7 @@ impl LostQueueWait {
     }
 }
 
-impl Follower {
+impl WatchedStore {
     pub(crate) fn accept_lost_queues(&self) {
         self.accepts_lost_queues.store(true, Ordering::Relaxed);
     }

@@ -41,7 +41,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::{Deletions, KnownEnds, LogFollower, later_packed_at, layout_at};
+use cairnlog_log::internals::{Deletions, KnownEnds, WatchedLog, later_packed_at, layout_at};
 
 use gap::QueueGaps;
 use tail_keys::TailKeys;
@@ -55,7 +55,7 @@ use crate::files::codec::{QueueKind, RecordView};
 use crate::files::mapped::{MappedFileQueue, Pin};
 use crate::filter::Filter;
 use crate::indexes::consume_queue::{
-    ConsumeQueue, ConsumeQueues, DecodedUnit, FollowedLog, Unit, Units, partition_point,
+    ConsumeQueue, ConsumeQueues, DecodedUnit, Unit, Units, WatchedLogBounds, partition_point,
 };
 use crate::indexes::index::Index;
 use crate::jobs::Identity;
@@ -220,13 +220,13 @@ pub(crate) enum Source {
     /// This process.
     Dispatcher(Arc<Dispatcher>),
     /// Another process, which this one follows.
-    Follower(Arc<Follower>),
+    WatchedStore(Arc<WatchedStore>),
 }
 
 /// Follows the log, the queues and the index of a store that another process writes.
 #[derive(Debug)]
-pub(crate) struct Follower {
-    pub(crate) of_log: Arc<LogFollower>,
+pub(crate) struct WatchedStore {
+    pub(crate) of_log: Arc<WatchedLog>,
     queues: Arc<ConsumeQueues>,
     index: Option<Arc<Index>>,
     index_look: Mutex<IndexLook>,
@@ -274,9 +274,9 @@ impl Reading {
     /// Reads messages through the files of a queue, starting at a queue offset. At their end, it
     /// first lets the store dispatch what was appended before the call.
     pub(crate) fn read_files(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
-        if let Source::Follower(follower) = &self.source {
-            let of_leader = follower.leader().and_then(|leader| leader.read_here(request));
-            if let Some(batch) = of_leader.or_else(|| self.read_unchanged(follower, request)) {
+        if let Source::WatchedStore(watched) = &self.source {
+            let of_leader = watched.leader().and_then(|leader| leader.read_here(request));
+            if let Some(batch) = of_leader.or_else(|| self.read_unchanged(watched, request)) {
                 return Ok(batch);
             }
         }
@@ -291,8 +291,12 @@ impl Reading {
 
     /// Reads before the end of a queue that has not grown, without a look at its files. `None` if
     /// the read gets no further, because the files may have been replaced.
-    fn read_unchanged(&self, follower: &Follower, request: &ReadRequest<'_>) -> Option<QueueBatch> {
-        let queue = follower.unchanged_queue(request.topic, request.queue_id)?;
+    fn read_unchanged(
+        &self,
+        watched: &WatchedStore,
+        request: &ReadRequest<'_>,
+    ) -> Option<QueueBatch> {
+        let queue = watched.unchanged_queue(request.topic, request.queue_id)?;
         let range = queue.range();
         let offset = u64::try_from(request.offset).ok().filter(|offset| range.contains(offset))?;
         let batch = self.read_units(&queue, offset, range, request).ok()?;
@@ -305,7 +309,9 @@ impl Reading {
     fn dispatched(&self) -> u64 {
         match &self.source {
             Source::Dispatcher(dispatcher) => dispatcher.dispatched().get(),
-            Source::Follower(follower) => follower.leader().map_or(0, |leader| leader.dispatched()),
+            Source::WatchedStore(watched) => {
+                watched.leader().map_or(0, |leader| leader.dispatched())
+            }
         }
     }
 
@@ -314,11 +320,11 @@ impl Reading {
     pub(crate) fn refresh(&self) -> bool {
         match &self.source {
             Source::Dispatcher(dispatcher) => dispatcher.refresh(),
-            Source::Follower(follower) => {
-                let Some(leader) = follower.leader() else { return false };
+            Source::WatchedStore(watched) => {
+                let Some(leader) = watched.leader() else { return false };
                 let before = leader.dispatched();
                 // Without a new message, the leader would only repeat its last answer.
-                follower.dispatched_end() != Some(before)
+                watched.dispatched_end() != Some(before)
                     && (!leader.dispatch() || leader.dispatched() != before)
             }
         }
@@ -400,7 +406,7 @@ impl Reading {
                 break;
             }
         }
-        // With a follower this is no error: another process is building the queue again, and the
+        // With a reader this is no error: another process is building the queue again, and the
         // reader waits for it.
         if filling.next == offset && matches!(self.source, Source::Dispatcher(_)) {
             return Err(mismatch(queue, first, "a unit belongs to other queue offsets"));
@@ -635,7 +641,7 @@ impl Reading {
                 Ok(self.queues.find(topic, queue_id).filter(|queue| queue.exists()))
             }
             // What keeps this process from the files may keep the dispatcher from them, too.
-            Source::Follower(follower) => follower.queue(topic, queue_id).or_else(|error| {
+            Source::WatchedStore(watched) => watched.queue(topic, queue_id).or_else(|error| {
                 self.refresh();
                 self.check_goes_on(topic, queue_id, 0).and(Err(error))
             }),
@@ -643,11 +649,11 @@ impl Reading {
     }
 
     /// The queue offset after the last appended message of a queue, whose files end at `end`. A
-    /// follower knows only `end` without reading the log.
+    /// reader knows only `end` without reading the log.
     fn appended_end(&self, topic: &str, queue_id: i32, end: u64) -> u64 {
         match &self.source {
             Source::Dispatcher(dispatcher) => end.max(dispatcher.next_offset(topic, queue_id)),
-            Source::Follower(_) => end,
+            Source::WatchedStore(_) => end,
         }
     }
 
@@ -662,9 +668,9 @@ impl Reading {
     pub(crate) fn check_goes_on(&self, topic: &str, queue_id: i32, index: u64) -> Result<()> {
         match &self.source {
             Source::Dispatcher(dispatcher) => dispatcher.check_goes_on(topic, queue_id, index),
-            Source::Follower(follower) => match follower.leader() {
+            Source::WatchedStore(watched) => match watched.leader() {
                 Some(leader) => leader.check_goes_on(topic, queue_id, index),
-                None => follower.check_queues(|lost_topic, lost_id, last| {
+                None => watched.check_queues(|lost_topic, lost_id, last| {
                     let end = || self.queues.find(topic, queue_id).map_or(0, |it| it.range().end);
                     (lost_topic, lost_id) == (topic, queue_id) && last >= index.max(end())
                 }),
@@ -674,15 +680,15 @@ impl Reading {
 
     /// Whether another process writes the store, and does that without queues.
     pub(crate) fn follows_log_alone(&self) -> Result<bool> {
-        let Source::Follower(follower) = &self.source else { return Ok(false) };
-        follower.is_log_alone()
+        let Source::WatchedStore(watched) = &self.source else { return Ok(false) };
+        watched.is_log_alone()
     }
 
     /// Fails if the store is written without queues. Also fails if files of a topic's queues are
     /// lost, or of one of them, or of any queue.
     pub(crate) fn check_queues(&self, topic: Option<&str>, queue_id: Option<i32>) -> Result<()> {
-        let Source::Follower(follower) = &self.source else { return Ok(()) };
-        follower.check_queues(|lost_topic, lost_id, _| {
+        let Source::WatchedStore(watched) = &self.source else { return Ok(()) };
+        watched.check_queues(|lost_topic, lost_id, _| {
             let is_asked = topic.is_none_or(|topic| topic == lost_topic);
             // A list of queues or topics is wrong only if a whole queue is gone.
             let is_gone = || self.queues.find(lost_topic, lost_id).is_none_or(|it| !it.exists());
@@ -742,8 +748,8 @@ impl Reading {
                     }
                 }
             }
-            Source::Follower(follower) => {
-                follower.wait(deadline, || self.ends_wait(topic, queue_id, offset))
+            Source::WatchedStore(watched) => {
+                watched.wait(deadline, || self.ends_wait(topic, queue_id, offset))
             }
         }
     }

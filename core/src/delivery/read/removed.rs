@@ -65,8 +65,8 @@ impl Reading {
         let queues = match (unread.topic, &self.source) {
             (Some(topic), _) => self.queues_of(topic)?,
             (None, Source::Dispatcher(_)) => self.queues.all(),
-            (None, Source::Follower(follower)) => {
-                follower.look_for_queues()?;
+            (None, Source::WatchedStore(watched)) => {
+                watched.find_queues()?;
                 self.check_queues(None, None)?;
                 self.queues.all()
             }

@@ -8,7 +8,7 @@ use cairnlog_log::internals::{Records, find_at};
 
 use super::key::{KeyKind, has_key};
 use super::unindexed::Unindexed;
-use super::{Follower, Reading, Source};
+use super::{Reading, Source, WatchedStore};
 use crate::collections::OrderedMap;
 use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
@@ -53,14 +53,14 @@ impl Search<'_> {
                 lacking.extend(blocked);
                 lacking
             }
-            Source::Follower(follower) => {
-                match self.search_followed(reading, follower, index, &mut found) {
+            Source::WatchedStore(watched) => {
+                match self.search_followed(reading, watched, index, &mut found) {
                     Ok(lacking) if lacking.is_empty() => lacking,
-                    // Files may have been removed or replaced since the follower last looked.
+                    // Files may have been removed or replaced since the reader last looked.
                     _ => {
-                        follower.forget_index(index);
+                        watched.forget_index(index);
                         found.clear();
-                        self.search_followed(reading, follower, index, &mut found)?
+                        self.search_followed(reading, watched, index, &mut found)?
                     }
                 }
             }
@@ -94,18 +94,18 @@ impl Search<'_> {
     fn search_followed(
         &self,
         reading: &Reading,
-        follower: &Follower,
+        watched: &WatchedStore,
         index: &Index,
         found: &mut Found,
     ) -> Result<Vec<Range<u64>>> {
-        let Unindexed { mut lost, mut tail, .. } = follower.unindexed(index)?;
+        let Unindexed { mut lost, mut tail, .. } = watched.unindexed(index)?;
         if self.topic.is_none() && reading.queues.listed_topics()?.is_empty() {
             // The index cannot be asked without a topic.
             lost.clear();
             tail.start = reading.log.min_offset();
         }
         let now_ms = reading.clock.wall_ms();
-        let flow = follower.tail_keys.query(tail, self.key, &mut |offset| {
+        let flow = watched.tail_keys.query(tail, self.key, &mut |offset| {
             let is_wanted = |message: MessageView| self.is_wanted(&message.record(), now_ms);
             // Only a wanted message needs a right CRC.
             if offset < self.limit && find_at(&reading.log, offset).is_none_or(is_wanted) {

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-use cairnlog_log::internals::{FollowLog, SyncingEnd};
+use cairnlog_log::internals::{ScanEnd, SyncingEnd};
 use cairnlog_log::{MessageView, Pending};
 
 use super::{AnyQueues, LostQueueWait, QueueBatch, ReadRequest, TailRules, WaitFuture};

@@ -1,4 +1,4 @@
-//! Remembers the keys at the end of the log that the key index lacks, so that a follower reads
+//! Remembers the keys at the end of the log that the key index lacks, so that a reader reads
 //! these records only once.
 //!
 //! Without an index, this part is the whole log. So a long part is read backwards, only as far as a
@@ -7,7 +7,7 @@
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
-use cairnlog_log::internals::LogFollower;
+use cairnlog_log::internals::WatchedLog;
 use cairnlog_log::{ReadableLog, ScanOptions};
 
 use crate::delivery::dispatch::index_keys_in;
@@ -49,8 +49,8 @@ impl KnownKeys {
 }
 
 impl TailKeys {
-    pub(super) fn new(follower: &Arc<LogFollower>) -> Self {
-        Self { log: ReadableLog::of_follower(follower, CrcCheck::Skip), known: Mutex::default() }
+    pub(super) fn new(watched: &Arc<WatchedLog>) -> Self {
+        Self { log: ReadableLog::of_watched(watched, CrcCheck::Skip), known: Mutex::default() }
     }
 
     /// Calls `visit` with the physical offset of each record in `tail` that may have a key, newest

@@ -1,16 +1,16 @@
 //! Lets async tasks wait for data that another process writes.
 //!
 //! The other process cannot wake them. So one thread looks for all tasks, at the same intervals as
-//! [`Follower::wait`]. It ends soon after the last wait is over.
+//! [`WatchedStore::wait`]. It ends soon after the last wait is over.
 
 use std::fmt;
 use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use cairnlog_log::internals::{FollowLog, LEAST_PAUSE, MAX_PAUSE};
+use cairnlog_log::internals::{LEAST_PAUSE, MAX_PAUSE, ScanEnd};
 
-use super::Follower;
+use super::WatchedStore;
 use super::wait::WaitFuture;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::watermark::Watermark;
@@ -76,7 +76,7 @@ impl fmt::Debug for Awaited {
     }
 }
 
-impl Follower {
+impl WatchedStore {
     /// Waits until `is_there` returns true or the reader is closed.
     pub(crate) fn wait_async(
         self: &Arc<Self>,
@@ -99,14 +99,13 @@ impl Follower {
             if let Some(ended) = state.thread.take() {
                 ended.join();
             }
-            let follower = Arc::clone(self);
+            let watched = Arc::clone(self);
             let thread = thread::Builder::new().name("cairn-tail-poll".to_owned());
-            let handle = without_signals(|| thread.spawn(move || follower.look_out())).map_err(
-                |source| {
+            let handle =
+                without_signals(|| thread.spawn(move || watched.poll_log())).map_err(|source| {
                     Error::io("cannot start the thread cairn-tail-poll", source)
                         .with_status(Status::OutOfMemory)
-                },
-            )?;
+                })?;
             state.thread = Some(PollerThread { process: std::process::id(), handle });
             state.looks = true;
         }
@@ -117,13 +116,13 @@ impl Follower {
 
     /// Waits until the log can be read past `position`, or can no longer be followed.
     pub(crate) fn wait_readable_async(self: &Arc<Self>, position: u64) -> Result<WaitFuture> {
-        let follower = Arc::clone(self);
+        let watched = Arc::clone(self);
         self.wait_async(move || {
-            follower.log.committed().get() > position || follower.check().is_err()
+            watched.log.committed().get() > position || watched.check().is_err()
         })
     }
 
-    /// Waits until the thread has ended, after the follower was closed.
+    /// Waits until the thread has ended, after the reader was closed.
     pub(crate) fn join_poller(&self) {
         self.poller.added.notify_one();
         let thread = self.poller.state.lock().thread.take();
@@ -133,7 +132,7 @@ impl Follower {
     }
 
     /// Runs the thread. It ends when no task has waited for a while.
-    fn look_out(&self) {
+    fn poll_log(&self) {
         let mut end = self.log.committed().get();
         let mut last_signals = None;
         let mut changed_at = Instant::now();
@@ -142,7 +141,7 @@ impl Follower {
             let writer = self.writer();
             let signals = writer.as_ref().map(|writer| (writer, writer.signals()));
             let begin = Instant::now();
-            self.look();
+            self.update_end();
             let before = std::mem::replace(&mut end, self.log.committed().get());
             let seen = signals.map(|(_, seen)| seen);
             if std::mem::replace(&mut last_signals, seen) != seen || before < end {

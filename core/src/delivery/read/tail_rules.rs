@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use cairnlog_log::internals::{FollowLog, SyncingEnd};
+use cairnlog_log::internals::{ScanEnd, SyncingEnd};
 
 use super::{Loss, QueueBatch, ReadRequest, Reading, signed};
 use crate::runtime::error::Result;

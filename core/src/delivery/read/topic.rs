@@ -10,8 +10,8 @@ use crate::types::offset::QueueOffset;
 impl Reading {
     /// The queues of a topic that have had messages, in ascending order of their ids.
     pub(crate) fn queues_of(&self, topic: &str) -> Result<Vec<Arc<ConsumeQueue>>> {
-        if let Source::Follower(follower) = &self.source {
-            follower.look_for_queues_of(topic)?;
+        if let Source::WatchedStore(watched) = &self.source {
+            watched.find_queues_of(topic)?;
         }
         self.check_queues(Some(topic), None)?;
         Ok(self.queues.of_topic(topic))
@@ -38,13 +38,13 @@ impl Reading {
                     waits.push(self.wait_message_async(topic, queue_id, offset.get())?);
                 }
             }
-            Source::Follower(follower) => {
+            Source::WatchedStore(watched) => {
                 let reading = self.clone();
                 let topic = topic.to_owned();
                 let queues = queues.to_vec();
                 // If this fails, the wait ends, and the next read reports the error.
                 let brings = move || reading.topic_brings(&topic, &queues).unwrap_or(true);
-                waits.push(follower.wait_async(brings)?);
+                waits.push(watched.wait_async(brings)?);
             }
         }
         Ok(waits)

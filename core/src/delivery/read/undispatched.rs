@@ -10,11 +10,11 @@ use std::sync::atomic::Ordering;
 
 use cairnlog_log::MessageView;
 use cairnlog_log::internals::{
-    LastLook, LogItem, Records, TailLimit, is_border, read_checkpoint_if_possible,
+    LastRefresh, LogItem, Records, TailLimit, is_border, read_checkpoint_if_possible,
 };
 
 use super::broker_queues::Filled;
-use super::{Follower, QueueBatch, ReadRequest, Reading, Source, TimeBoundary, signed};
+use super::{QueueBatch, ReadRequest, Reading, Source, TimeBoundary, WatchedStore, signed};
 use crate::collections::OrderedMap;
 use crate::files::codec::light_queue::light_positions;
 use crate::files::codec::record::CrcCheck;
@@ -35,7 +35,7 @@ pub(super) struct Undispatched {
 
 #[derive(Debug, Default)]
 struct KnownCheckpoint {
-    last: LastLook,
+    last: LastRefresh,
     /// `None` if the store has no queues.
     dispatched_offset: Option<u64>,
     /// Where that offset is from, if the checkpoint does not have it.
@@ -64,7 +64,7 @@ struct QueueRest {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct DispatchedTo<'a> {
     reading: &'a Reading,
-    follower: &'a Follower,
+    watched: &'a WatchedStore,
     offset: u64,
 }
 
@@ -113,25 +113,25 @@ impl Reading {
     /// `None` unless this is a reader that must look for messages in the log. The process of a
     /// shared store asks its leader to dispatch them, unless that one is stalled.
     pub(super) fn dispatched_to(&self) -> Result<Option<DispatchedTo<'_>>> {
-        let Source::Follower(follower) = &self.source else { return Ok(None) };
+        let Source::WatchedStore(watched) = &self.source else { return Ok(None) };
         let relies_on_leader =
-            follower.has_leader() && !follower.leader().is_some_and(|leader| leader.is_stalled());
-        if relies_on_leader || follower.accepts_lost_queues.load(Ordering::Relaxed) {
+            watched.has_leader() && !watched.leader().is_some_and(|leader| leader.is_stalled());
+        if relies_on_leader || watched.accepts_lost_queues.load(Ordering::Relaxed) {
             return Ok(None);
         }
-        let offset = follower.dispatched_offset()?;
-        Ok(offset.map(|offset| DispatchedTo { reading: self, follower, offset }))
+        let offset = watched.dispatched_offset()?;
+        Ok(offset.map(|offset| DispatchedTo { reading: self, watched, offset }))
     }
 }
 
-impl Follower {
+impl WatchedStore {
     fn dispatched_offset(&self) -> Result<Option<u64>> {
         let shown = self.dispatched().offset();
         let end = self.log.committed().get();
         let mut known = self.undispatched.checkpoint.lock();
         let is_usable = known.dispatched_offset.is_some() && known.has_same_cache;
         if !(is_usable && shown >= end) && known.last.is_old(0) {
-            *known = self.look_at_checkpoint(known.filled)?;
+            *known = self.read_known_checkpoint(known.filled)?;
         }
         let Some(synced) = known.dispatched_offset else { return Ok(None) };
         // The file with this word can be damaged.
@@ -140,7 +140,7 @@ impl Follower {
         Ok(Some(if is_later { shown } else { synced }))
     }
 
-    fn look_at_checkpoint(&self, last: Option<Filled>) -> Result<KnownCheckpoint> {
+    fn read_known_checkpoint(&self, last: Option<Filled>) -> Result<KnownCheckpoint> {
         let known = read_checkpoint_if_possible(self.log.disk(), &self.store_path)?;
         let has_same_cache = known.as_ref().is_some_and(|known| self.may_have_same_cache(known));
         let mut filled = None;
@@ -149,21 +149,21 @@ impl Follower {
             Some(notes) => Some(notes.dispatched_offset),
             None => Some(filled.insert(self.find_filled(known.as_ref(), last)?).offset),
         };
-        Ok(KnownCheckpoint { last: LastLook::now(0), dispatched_offset, filled, has_same_cache })
+        Ok(KnownCheckpoint { last: LastRefresh::now(0), dispatched_offset, filled, has_same_cache })
     }
 }
 
 impl DispatchedTo<'_> {
     /// Reads the log as far as a reader may, and shows the result to `look`.
     fn with_part(self, look: &mut dyn FnMut(&Part) -> Result<()>) -> Result<()> {
-        let Self { follower, offset, .. } = self;
-        let log = &follower.log;
+        let Self { watched, offset, .. } = self;
+        let log = &watched.log;
         let start = offset.max(log.min_offset());
         let mut end = log.committed().get();
         if start < end {
-            end = end.min(TailLimit(Arc::clone(&follower.of_log)).limit_now(start)?);
+            end = end.min(TailLimit(Arc::clone(&watched.of_log)).limit_now(start)?);
         }
-        let mut part = follower.undispatched.part.lock();
+        let mut part = watched.undispatched.part.lock();
         let known = part.range.clone();
         // The messages that were dispatched since may stay, while they are the smaller half.
         let is_of_use = (log.min_offset()..=start).contains(&known.start)
@@ -209,7 +209,7 @@ impl DispatchedTo<'_> {
             let Some(QueueRest { indexes, .. }) = part.rest_of(topic, id) else { return Ok(()) };
             if indexes.start <= in_files.end {
                 range.end = indexes.end.max(in_files.end);
-            } else if self.offset < self.follower.log.min_offset() {
+            } else if self.offset < self.watched.log.min_offset() {
                 // Retention has removed those in between, and all before them.
                 range = indexes.clone();
             }
@@ -232,7 +232,7 @@ impl DispatchedTo<'_> {
             let first = marks.partition_point(|(index, _)| *index <= next).saturating_sub(1);
             for &(_, mark) in marks.iter().skip(first) {
                 let span = mark..part.range.end.min(mark + MARK_SPAN_BYTES);
-                let mut records = Records::new(&self.follower.log, span, CrcCheck::Skip);
+                let mut records = Records::new(&self.watched.log, span, CrcCheck::Skip);
                 while let Some(message) = records.next_or_fail()? {
                     let record = message.record();
                     let Some(index) = record.queue_offset_in(topic, queue_id) else { continue };

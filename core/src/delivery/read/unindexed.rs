@@ -1,17 +1,17 @@
-//! The parts of the log whose keys a follower does not find in the key index.
+//! The parts of the log whose keys a reader does not find in the key index.
 //!
 //! The index lacks the newest messages while the store is in use, after a crash, and after the
 //! store was open without an index. It lacks more if its files were removed or damaged.
 //!
-//! A follower need not know the newest state of the index. The entries that it has seen stay as
+//! A reader need not know the newest state of the index. The entries that it has seen stay as
 //! they are, and the log has the keys of all later records. So it looks at the files only once a
 //! second, and when the log has grown much.
 
 use std::ops::Range;
 
-use cairnlog_log::internals::{FollowLog, LastLook, Notes, WalkStart, read_checkpoint};
+use cairnlog_log::internals::{LastRefresh, Notes, ScanEnd, WalkStart, read_checkpoint};
 
-use super::Follower;
+use super::WatchedStore;
 use crate::delivery::dispatch::{index_start, lost_keys};
 use crate::indexes::index::Index;
 use crate::runtime::error::Result;
@@ -33,11 +33,11 @@ pub(super) struct Unindexed {
 /// The last look at the index files, and its result.
 #[derive(Debug, Default)]
 pub(super) struct IndexLook {
-    last: LastLook,
+    last: LastRefresh,
     unindexed: Unindexed,
 }
 
-impl Follower {
+impl WatchedStore {
     /// The parts of the log, as far as it is known, for which a query of the index is not enough.
     pub(super) fn unindexed(&self, index: &Index) -> Result<Unindexed> {
         let mut look = self.index_look.lock();
@@ -46,8 +46,8 @@ impl Follower {
         if look.last.is_old(log_min) || growth > MAX_GROWTH_BYTES {
             // After an error, the index may differ from the last result.
             *look = IndexLook::default();
-            let unindexed = self.look_at_index(index)?;
-            *look = IndexLook { last: LastLook::now(log_min), unindexed };
+            let unindexed = self.find_unindexed(index)?;
+            *look = IndexLook { last: LastRefresh::now(log_min), unindexed };
         }
         let Unindexed { lost, tail, notes } = &look.unindexed;
         Ok(Unindexed {
@@ -57,17 +57,17 @@ impl Follower {
         })
     }
 
-    /// Lets the next [`Follower::unindexed`] open the index files again.
+    /// Lets the next [`WatchedStore::unindexed`] open the index files again.
     pub(super) fn forget_index(&self, index: &Index) {
         *self.index_look.lock() = IndexLook::default();
         index.close_readers();
     }
 
-    fn look_at_index(&self, index: &Index) -> Result<Unindexed> {
+    fn find_unindexed(&self, index: &Index) -> Result<Unindexed> {
         // Read these before the log and the index, which then have everything that they say.
         let notes = read_checkpoint(self.log.disk(), &self.store_path)?.and_then(|it| it.notes);
         let dispatched = self.dispatched();
-        self.look();
+        self.update_end();
         index.refresh()?;
         let log = &self.log;
         let end = log.committed().get();

@@ -85,8 +85,8 @@ impl Reading {
     #[inline]
     pub(crate) fn read_page(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
         let mut is_stalled = false;
-        if let Source::Follower(follower) = &self.source
-            && let Some(leader) = follower.leader()
+        if let Source::WatchedStore(watched) = &self.source
+            && let Some(leader) = watched.leader()
         {
             leader.dispatch_own_appends();
             is_stalled = leader.is_stalled();
@@ -201,8 +201,8 @@ impl Reading {
     /// The topics that have had messages since they were last deleted, sorted.
     pub(crate) fn topics(&self) -> Result<Vec<String>> {
         let dispatched = self.dispatched_to()?;
-        if let Source::Follower(follower) = &self.source {
-            follower.look_for_queues()?;
+        if let Source::WatchedStore(watched) = &self.source {
+            watched.find_queues()?;
         }
         self.check_queues(None, None)?;
         let mut all: OrderedSet<_> = self.queues.topics().into_iter().collect();

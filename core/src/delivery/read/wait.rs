@@ -92,10 +92,10 @@ impl Reading {
                 })?;
                 Ok(WaitFuture::new(end, offset.saturating_add(1)).watching(dispatcher))
             }
-            Source::Follower(follower) => {
+            Source::WatchedStore(watched) => {
                 let reading = self.clone();
                 let topic = topic.to_owned();
-                follower.wait_async(move || reading.ends_wait(&topic, queue_id, offset))
+                watched.wait_async(move || reading.ends_wait(&topic, queue_id, offset))
             }
         }
     }

@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering;
 
 use cairnlog_log::internals::same_directory;
 
-use super::queue::{Followed, FollowedLog};
+use super::queue::{QueueChange, WatchedLogBounds};
 use super::{
     ConsumeQueue, ConsumeQueues, FoundQueue, QueueDirectory, elsewhere, for_each_queue, list,
-    look_at, names_a_directory, queues_in,
+    list_queue_files, names_a_directory, queues_in,
 };
 use crate::collections::OrderedSet;
 use crate::files::codec::QueueKind;
@@ -24,15 +24,15 @@ impl ConsumeQueues {
         topic: &str,
         queue_id: i32,
         anew: bool,
-        log: &dyn FollowedLog,
+        log: &dyn WatchedLogBounds,
     ) -> Result<Option<Arc<ConsumeQueue>>> {
         if !names_a_directory(topic) || queue_id < 0 {
             return Ok(None);
         }
         let dispatched_end = log.dispatched_end();
         if let Some(known) = self.find(topic, queue_id) {
-            if (passing(known.follow(dispatched_end, log))? == Some(Followed::Changed) || anew)
-                && let Some(found) = self.look(topic, queue_id)?
+            if (passing(known.follow(dispatched_end, log))? == Some(QueueChange::Changed) || anew)
+                && let Some(found) = self.find_on_disk(topic, queue_id)?
                 && found.directory.kind == known.kind()
                 && found.directory.file_bytes == known.file_bytes()
             {
@@ -41,7 +41,7 @@ impl ConsumeQueues {
             }
             return Ok(Some(known));
         }
-        let Some(found) = self.look(topic, queue_id)? else {
+        let Some(found) = self.find_on_disk(topic, queue_id)? else {
             let database = elsewhere::queue_database(&*self.shared.disk, &self.store_path)?;
             return database.map_or(Ok(None), |database| Err(elsewhere::queues_are_in(&database)));
         };
@@ -65,7 +65,7 @@ impl ConsumeQueues {
     fn owner_in_other_case(
         &self,
         queue: &ConsumeQueue,
-        log: &dyn FollowedLog,
+        log: &dyn WatchedLogBounds,
     ) -> Result<Option<String>> {
         let topic = queue.topic();
         let root = self.store_path.join(queue.kind().directory());
@@ -77,7 +77,7 @@ impl ConsumeQueues {
     }
 
     /// Looks for new queues.
-    pub(crate) fn follow_all(&self, log: &dyn FollowedLog) -> Result<()> {
+    pub(crate) fn follow_all(&self, log: &dyn WatchedLogBounds) -> Result<()> {
         for kind in QueueKind::ALL {
             let root = self.store_path.join(kind.directory());
             for_each_queue(
@@ -111,7 +111,7 @@ impl ConsumeQueues {
     }
 
     /// Looks for new queues of one topic.
-    pub(crate) fn follow_topic(&self, topic: &str, log: &dyn FollowedLog) -> Result<()> {
+    pub(crate) fn follow_topic(&self, topic: &str, log: &dyn WatchedLogBounds) -> Result<()> {
         for queue_id in self.listed_ids(topic)? {
             if self.find(topic, queue_id).is_none() {
                 self.follow(topic, queue_id, false, log)?;
@@ -137,14 +137,15 @@ impl ConsumeQueues {
     /// one. So unless there is only the first file, this lists the directory twice. The second
     /// listing has all files before the newest one of the first. Files after that one are left for
     /// the next call.
-    fn look(&self, topic: &str, queue_id: i32) -> Result<Option<FoundQueue>> {
+    fn find_on_disk(&self, topic: &str, queue_id: i32) -> Result<Option<FoundQueue>> {
         for kind in QueueKind::ALL {
             let root = self.store_path.join(kind.directory());
             let path = root.join(topic).join(queue_id.to_string());
             let list = || {
                 let serial = self.next_serial.fetch_add(1, Ordering::Relaxed);
                 let directory = QueueDirectory { serial, kind, path: path.clone(), file_bytes: 0 };
-                let found = passing(look_at(&*self.shared.disk, topic, queue_id, directory))?;
+                let found =
+                    passing(list_queue_files(&*self.shared.disk, topic, queue_id, directory))?;
                 Ok(found.flatten().and_then(std::result::Result::ok))
             };
             let Some(found) = list()? else { continue };

@@ -40,7 +40,7 @@ use completeness::Completeness;
 pub(crate) use files::StaleUnits;
 use files::{QueueDirectory, QueueFilesContext};
 use handles::HandleCache;
-pub(crate) use queue::{ConsumeQueue, FollowedLog};
+pub(crate) use queue::{ConsumeQueue, WatchedLogBounds};
 pub(crate) use unit::{DecodedUnit, Unit, Units, partition_point};
 pub(crate) use unread::UnreadUnits;
 
@@ -205,7 +205,8 @@ impl ConsumeQueues {
             for_each_queue(&*self.shared.disk, &root, is_wanted, |topic, queue_id, path| {
                 let serial = self.next_serial.fetch_add(1, Ordering::Relaxed);
                 let directory = QueueDirectory { serial, kind, path: path.into(), file_bytes: 0 };
-                let found = match look_at(&*self.shared.disk, topic, queue_id, directory)? {
+                let found = match list_queue_files(&*self.shared.disk, topic, queue_id, directory)?
+                {
                     None => return Ok(()),
                     Some(Ok(found)) => found,
                     Some(Err(())) => {
@@ -575,7 +576,7 @@ fn queues_in(disk: &dyn Disk, topic_path: &Path) -> Result<Vec<i32>> {
 
 /// Lists the files of a queue and finds their size, whatever `directory` says. Returns `None` if
 /// the queue has no files, and an inner error if the files cannot be those of a queue.
-fn look_at(
+fn list_queue_files(
     disk: &dyn Disk,
     topic: &str,
     queue_id: i32,

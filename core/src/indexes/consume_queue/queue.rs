@@ -6,9 +6,9 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-pub(super) use follow::Followed;
-pub(crate) use follow::FollowedLog;
+pub(super) use follow::QueueChange;
 use follow::Seen;
+pub(crate) use follow::WatchedLogBounds;
 
 use super::FoundQueue;
 use super::files::{QueueFiles, QueueFilesContext, Run, StaleUnits};

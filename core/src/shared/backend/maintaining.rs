@@ -30,7 +30,7 @@ impl Shared {
             let bytes = ask.min_offset()?.get().saturating_sub(before);
             Ok(RemovedFiles { files: bytes / reader.segment_size_bytes(), bytes })
         });
-        reader.follower.list_now();
+        reader.watched.list_now();
         removed
     }
 

@@ -23,7 +23,7 @@ use cairnlog_log::internals::store_closed;
 use super::client::attachment::Attachment;
 use super::client::checker::ClientChecker;
 use super::client::consumers::ClientConsumers;
-use super::client::ending_follower::EndingFollower;
+use super::client::ending_watcher::EndingWatcher;
 use super::client::keepalive::Keepalive;
 use super::client::log_view::LogView;
 use super::client::sync_forwarder::SyncForwarder;
@@ -68,7 +68,7 @@ pub(crate) struct Shared {
     attachment: Arc<Attachment>,
     consumers: Arc<ClientConsumers>,
     syncs: SyncForwarder,
-    endings: EndingFollower,
+    endings: EndingWatcher,
     checker: Arc<ClientChecker>,
     keepalive: ServiceThread,
     /// What opening found, if this process has recovered the store.
@@ -187,7 +187,7 @@ impl Shared {
             attachment: Arc::clone(attachment),
             consumers,
             syncs: SyncForwarder::new(&view),
-            endings: EndingFollower::new(election),
+            endings: EndingWatcher::new(election),
             checker: ClientChecker::new(&view),
             view,
             keepalive,
@@ -328,12 +328,12 @@ impl Backend for Shared {
     /// 4. The process leaves the store. If it leads, it closes the engine, and another takes over.
     fn close(&self, grace: Duration) -> Result<()> {
         let election = self.election();
-        let follower = &self.view.reader.follower;
+        let watched = &self.view.reader.watched;
         self.is_suspended.store(false, Ordering::Release);
         if self.is_of_parent() {
             // The child has not used the store, and shall not open it any more.
             self.closed.store(true, Ordering::Release);
-            follower.refuse_calls();
+            watched.refuse_calls();
             return Ok(());
         }
         election.session.stalls.is_closing.store(true, Ordering::Release);
@@ -355,7 +355,7 @@ impl Backend for Shared {
         // The program can still ask where the log ended.
         let _ = self.view.reader.max_offset();
         // Without the leader, a read would miss messages.
-        follower.refuse_calls();
+        watched.refuse_calls();
         election.session.close();
         self.keepalive.stop();
         self.attachment.end();

@@ -10,7 +10,7 @@ use crate::runtime::service::{ServiceThread, Signal, Wake};
 use crate::shared::leader::calls::Calls;
 
 /// How often a process asks whether a check is due.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The checker of this process.
 pub(crate) struct ClientChecker {
@@ -43,7 +43,7 @@ impl ClientChecker {
                 Ok(false) => {}
                 Err(error) => tracing::warn!(%error, "a transaction cannot be checked yet"),
             }
-            if signal.wait(Some(LOOK_EVERY)) == Wake::Stopped {
+            if signal.wait(Some(CHECK_INTERVAL)) == Wake::Stopped {
                 return;
             }
         }

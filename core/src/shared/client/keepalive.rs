@@ -15,8 +15,8 @@ use crate::runtime::service::{ServiceThread, Signal};
 use crate::shared::transport::Limit;
 
 /// How often the thread looks at the socket and at the files.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// The first pause after a failure. It doubles up to [`LOOK_EVERY`].
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The first pause after a failure. It doubles up to [`CHECK_INTERVAL`].
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 
 pub(crate) struct Keepalive {
@@ -46,7 +46,7 @@ impl Keepalive {
                         tracing::warn!(%error, "this process cannot reach its store yet");
                     }
                     signal.rest(pause);
-                    pause = LOOK_EVERY.min(pause * 2);
+                    pause = CHECK_INTERVAL.min(pause * 2);
                 }
             }
         }
@@ -59,7 +59,7 @@ impl Keepalive {
         let election = &*self.view.election;
         let leader = election.leader();
         let link = self.attachment.link();
-        leader.inspect(|it| it.service.engine().cleaner.tell(&self.view.reader.follower));
+        leader.inspect(|it| it.service.engine().cleaner.tell(&self.view.reader.watched));
         if leader.is_some_and(|leader| leader.service.must_resign()) {
             *has_joined = false;
             if let Err(error) = election.resign() {
@@ -75,7 +75,7 @@ impl Keepalive {
         let is_done = *has_joined && !self.consumers.has_unconfirmed_of_closed();
         let joined = if is_done { Ok(true) } else { self.consumers.join_again() };
         *has_joined = matches!(joined, Ok(true));
-        let timeout = if *has_joined { LOOK_EVERY } else { FIRST_PAUSE };
+        let timeout = if *has_joined { CHECK_INTERVAL } else { FIRST_PAUSE };
         match link {
             None => drop(signal.wait(Some(timeout))),
             // Another thread can have taken over.
@@ -88,11 +88,11 @@ impl Keepalive {
             Some(_) => {}
         }
         // Otherwise a deleted file would keep its disk space.
-        self.view.reader.follower.look_at_files();
+        self.view.reader.watched.refresh_files();
         if let (Some(leader), Ok(path)) = (election.leader(), election.directory().path()) {
             leader.service.engine().all_groups().iter().for_each(|it| it.pauses.beat());
             leader.keep_socket(&path)?;
-            leader.service.drop_ended_settings()?;
+            leader.service.configuration.drop_ended_settings(&leader.service.engine)?;
         }
         joined.map(drop)
     }

@@ -70,7 +70,7 @@ impl LogView {
             unsynced: Mutex::default(),
             tail_syncs: TailSyncs::new(Weak::<Self>::clone(own)),
         });
-        view.reader.follower.set_leader(Arc::downgrade(&view) as _);
+        view.reader.watched.set_leader(Arc::downgrade(&view) as _);
         view
     }
 
@@ -201,7 +201,7 @@ impl LogView {
     /// while the log has them.
     pub(crate) fn wait_dispatched_async(self: &Arc<Self>, end: u64) -> Result<WaitFuture> {
         let view = Arc::downgrade(self);
-        self.reader.follower.wait_async(move || {
+        self.reader.watched.wait_async(move || {
             view.upgrade().is_some_and(|view| {
                 if view.dispatched() < end && view.reader.max_offset().get() >= end {
                     view.dispatch();

@@ -10,7 +10,7 @@
 //! | `consumer.rs`, `prefetch.rs` | poll for one consumer, and end its deliveries |
 //! | `held.rs` | has the unacknowledged messages of a consumer |
 //! | `unconfirmed.rs` | has the acknowledgements that the leader may not know yet |
-//! | `ending_follower.rs` | wakes the callers that wait for the result of a job |
+//! | `ending_watcher.rs` | wakes the callers that wait for the result of a job |
 //! | `checker.rs` | asks this process's transaction checker for the leader |
 
 pub(super) mod attachment;
@@ -18,7 +18,7 @@ pub(super) mod checker;
 pub(super) mod consumer;
 pub(super) mod consumers;
 mod context;
-pub(super) mod ending_follower;
+pub(super) mod ending_watcher;
 mod held;
 pub(super) mod keepalive;
 pub(super) mod log_view;

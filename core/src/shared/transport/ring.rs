@@ -5,7 +5,7 @@
 //! carries only an empty frame, to wake a gatherer that sleeps.
 //!
 //! Only its own client maps a slot, and the leader copies a request before it looks at it. All
-//! clients map the *bell*, but a wrong value there only delays the others by [`LOOK_AFTER`].
+//! clients map the *bell*, but a wrong value there only delays the others by [`WAKE_AGAIN_AFTER`].
 
 use std::io;
 use std::sync::atomic::Ordering::{Acquire, SeqCst};
@@ -19,7 +19,7 @@ use crate::sys::words::Words;
 use crate::sys::{Own, SharedMemory};
 
 /// How long a client waits before it wakes the leader again. This fails if the leader has gone.
-const LOOK_AFTER: Duration = Duration::from_millis(5);
+const WAKE_AGAIN_AFTER: Duration = Duration::from_millis(5);
 
 /// The first word of a slot has one of these, and the length of the fields that follow it.
 const ASKED: u64 = 1 << 32;
@@ -140,7 +140,7 @@ impl RingClient {
         }
         let is_answered = || self.slot.words[0].load(Acquire) & ANSWERED != 0;
         let mut first_look = None;
-        while !self.bell.wait_as(ANSWERS, self.slot.bit(), LOOK_AFTER, is_answered) {
+        while !self.bell.wait_as(ANSWERS, self.slot.bit(), WAKE_AGAIN_AFTER, is_answered) {
             let is_late = first_look.get_or_insert_with(Instant::now).elapsed() >= CHECK_EVERY;
             let lives = wake_leader().is_ok() && (!is_late || goes_on());
             if !lives && !is_answered() {

@@ -230,7 +230,7 @@ impl ModelDisk {
     }
 
     /// Adds writes into mappings to the journal, as each operation does.
-    pub(super) fn look(&self) {
+    pub(super) fn journal_mapped_writes(&self) {
         self.state.lock().begin();
     }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::disk::ModelDisk;
 use super::journal::{Image, PAGE};
 use super::survival::{Owed, Pending, Survival};
-use crate::files::codec::Sink;
+use crate::files::codec::ByteSink;
 use crate::files::mapped::RegionWriter;
 use crate::sys::disk::{Access, Disk};
 

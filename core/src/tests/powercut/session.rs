@@ -186,7 +186,7 @@ impl Session {
         let mut since = Instant::now();
         while since.elapsed() < REST {
             thread::sleep(REST / 4);
-            self.disk.look();
+            self.disk.journal_mapped_writes();
             let now = self.disk.steps();
             if now != steps {
                 (steps, since) = (now, Instant::now());

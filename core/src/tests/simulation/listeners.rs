@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::failure::{Checked, ensure};
 use super::plan::{Answer, GROUPS, SUBSCRIPTIONS, Setup, Span, TOPICS, group_of};
 use super::run::Run;
-use crate::{ConsumeStatus, ConsumerOptions, Delivery, ListenerLoop, PushOptions, StartFrom};
+use crate::bindings::ListenerLoop;
+use crate::{ConsumeStatus, ConsumerOptions, Delivery, PushOptions, StartFrom};
 
 impl Setup {
     pub(super) fn is_listener(self, worker: usize) -> bool {

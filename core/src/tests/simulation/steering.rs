@@ -5,7 +5,8 @@ use super::model::{Attempt, Between, Done, Source, State};
 use super::plan::{GROUPS, KEYS, SUBSCRIPTIONS, Set, TOPICS, groups_of};
 use super::run::Run;
 use super::time::{Keeps, Window};
-use crate::{Backlog, Filter, GroupBacklog, JobChange, JobInfo, JobQuery, JobState, Status, Store};
+use crate::bindings::{JobChange, JobQuery};
+use crate::{Backlog, Filter, GroupBacklog, JobInfo, JobState, Status, Store};
 
 /// Whether a call has refused its arguments. Any other error is a failure.
 fn is_refused<T>(result: &crate::Result<T>) -> bool {

@@ -227,7 +227,7 @@ impl<'d> Load<'d> {
 
     /// Does what the reader's thread does in real time.
     fn let_reader_look(&self) {
-        self.reader.iter().for_each(|reader| reader.follower.list_now());
+        self.reader.iter().for_each(|reader| reader.watched.list_now());
     }
 
     #[track_caller]

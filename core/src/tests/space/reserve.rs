@@ -1,9 +1,10 @@
 //! The reserve after the end of the log counts as free, and is given back.
 
 use super::disk::SmallDisk;
+use crate::bindings::Condition;
 use crate::tests::retention::settle;
 use crate::tests::scene::{bodies, eventually, fill};
-use crate::{Condition, Store, StoreOptions};
+use crate::{Store, StoreOptions};
 
 const MIB: u64 = 1 << 20;
 

@@ -3,7 +3,7 @@
 //! `write SCENARIO DIR` creates a store, and `continue DIR` appends to an existing one. `dump DIR`
 //! reads a store without opening it. Its log is in `commitlog`, or in the given LOG_DIRs. The
 //! output has one JSON object per line. An acknowledged message has the fields of a fixture's
-//! manifest, and a blank is `{"blank":true,...}`. `look` opens damaged stores; see [`look`].
+//! manifest, and a blank is `{"blank":true,...}`. `survey` opens damaged stores; see [`survey`].
 //!
 //! `probe DIR` obeys commands from the standard input, for tests in which system calls fail; see
 //! [`probe`]. `worker DIR` does so in a shared store, and consumes from it; see [`worker`].
@@ -14,10 +14,10 @@
 
 mod dump;
 mod expected;
-mod look;
 mod message;
 mod probe;
 mod scenarios;
+mod survey;
 mod worker;
 mod writer;
 
@@ -36,7 +36,7 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 /// The arguments of the program.
 const USAGE: &str = "write SCENARIO DIR [--kill N] | continue DIR [--kill N] | \
                      dump DIR [LOG_DIR...] | probe DIR [OPTION=VALUE...] | \
-                     worker DIR | look | list";
+                     worker DIR | survey | list";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -54,7 +54,7 @@ fn main() -> ExitCode {
 fn run(words: &[&str]) -> Outcome<()> {
     match words {
         ["list"] => list(),
-        ["look"] => look::look(),
+        ["survey"] => survey::survey(),
         ["dump", directory, log_directories @ ..] => {
             dump::dump(Path::new(directory), log_directories)
         }

@@ -101,7 +101,7 @@ impl BlockIndex<'_> {
 
     /// Like [`Locator::first_in`]. It looks only at one file.
     fn first_in(self, query: &Query, range: Range<u64>) -> Range<u64> {
-        let Some(file) = self.file_worth_a_look(&range, range.start) else { return range };
+        let Some(file) = self.file_worth_searching(&range, range.start) else { return range };
         let range = range.start..range.end.min(file.end());
         let outline = self.outline(&file, range.clone());
         let search = Search::new(self, &file, query, &range);
@@ -113,7 +113,7 @@ impl BlockIndex<'_> {
     /// Like [`Locator::last_in`]. It looks only at one file.
     fn last_in(self, query: &Query, range: Range<u64>) -> Range<u64> {
         let last = range.end.saturating_sub(1);
-        let Some(file) = self.file_worth_a_look(&range, last) else { return range };
+        let Some(file) = self.file_worth_searching(&range, last) else { return range };
         let range = range.start.max(file.start())..range.end;
         let outline = self.outline(&file, range.clone());
         let search = Search::new(self, &file, query, &range);
@@ -126,7 +126,7 @@ impl BlockIndex<'_> {
     }
 
     /// The file of an offset, unless the range is so short that a walk costs less, as for a tail.
-    fn file_worth_a_look(self, range: &Range<u64>, offset: u64) -> Option<Arc<MappedFile>> {
+    fn file_worth_searching(self, range: &Range<u64>, offset: u64) -> Option<Arc<MappedFile>> {
         (range.end > range.start + BLOCK_BYTES).then(|| self.log.find(offset))?
     }
 }

@@ -37,7 +37,7 @@ const SLICE_BYTES: u64 = 1 << 20;
 /// How much of the log closing reads at most.
 const CLOSING_BYTES: u64 = 16 << 20;
 /// A look at a file counts like a walk of so many bytes.
-const LOOK_BYTES: u64 = 64 << 10;
+const BYTES_PER_FILE: u64 = 64 << 10;
 /// The survey reads all entries for this much of the newest log. Of older files, which a power
 /// failure cannot have harmed, it reads only the outline.
 const FULLY_SURVEYED_BYTES: u64 = 4 << 30;
@@ -250,7 +250,7 @@ impl BlockIndexWriter {
             entries.extend(found);
             rest.start = last.last_record.end;
         };
-        *budget = budget.saturating_sub(LOOK_BYTES);
+        *budget = budget.saturating_sub(BYTES_PER_FILE);
         if !entries.is_empty() {
             let path = path_of(self.store_path(), file);
             let opened = opened.map_or_else(|| self.create(&path), Ok);

@@ -36,7 +36,7 @@ pub enum FirstMessage {
 }
 
 /// Where a read puts its messages.
-pub enum Sink<'a> {
+pub enum ReadInto<'a> {
     /// The messages replace these views, and are at most `max`, which is at least 1. To overwrite a
     /// view saves two atomic operations. After an error, the list is empty.
     Views {
@@ -50,9 +50,9 @@ pub enum Sink<'a> {
     Function(&'a mut dyn FnMut(BorrowedMessage<'_>) -> bool),
 }
 
-impl std::fmt::Debug for Sink<'_> {
+impl std::fmt::Debug for ReadInto<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Sink")
+        f.write_str("ReadInto")
     }
 }
 
@@ -89,13 +89,13 @@ impl Scan {
         &mut self,
         first: FirstMessage,
         window_bytes: usize,
-        sink: Sink<'_>,
+        sink: ReadInto<'_>,
     ) -> Result<Filled> {
         let (views, max) = match sink {
-            Sink::Function(take) => {
+            ReadInto::Function(take) => {
                 return self.fill(first, window_bytes, |_, message| take(message));
             }
-            Sink::Views { views, max } => (views, max),
+            ReadInto::Views { views, max } => (views, max),
         };
         if self.unpacking.is_after_large_pack() {
             // This frees the last pack before the next one is unpacked.
@@ -201,7 +201,7 @@ impl Scan {
         window_bytes: usize,
         take: &mut impl FnMut(usize, BorrowedMessage<'_>) -> bool,
     ) -> Result<Filled> {
-        self.look_for_deletions();
+        self.refresh_deletions();
         self.unpacking.forget_large_pack();
         let hidden = self.hidden.clone();
         let wanted = self.wanted.clone();

@@ -110,7 +110,7 @@ impl Scan {
 
     /// Like [`Self::hide_deleted`], but leaves it to the next step to fail.
     #[inline]
-    pub(super) fn look_for_deletions(&mut self) {
+    pub(super) fn refresh_deletions(&mut self) {
         if self.hide_deleted().is_err() {
             self.allowed_to = 0;
         }

@@ -197,7 +197,7 @@ impl Scan {
         if target != position {
             // Retention removes the entries of a file after the file.
             let is_removed = position < self.queue.min_offset();
-            // A follower takes its limit from a file that can be damaged.
+            // A reader takes its limit from a file that can be damaged.
             let is_at_limit = part.range.is_empty() && target < self.until;
             if is_removed || is_at_limit && target > position && !is_border(&self.queue, target) {
                 return None;

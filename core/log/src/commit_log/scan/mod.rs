@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-pub use self::batches::{Filled, FirstMessage, Sink};
+pub use self::batches::{Filled, FirstMessage, ReadInto};
 pub use self::commit::SavePosition;
 pub use self::hidden::Deletions;
 use self::hidden::{Hidden, MayPassDeleted};
@@ -56,9 +56,9 @@ pub(crate) struct ScanContext {
 
 /// Decides where the log ends for a scan, if that is not simply the committed position of this
 /// process.
-pub trait FollowLog: std::fmt::Debug + Send + Sync {
+pub trait ScanEnd: std::fmt::Debug + Send + Sync {
     /// Looks for new records, and moves the readable end of the log after them.
-    fn look(&self);
+    fn update_end(&self);
     /// A physical offset at which a scan at `position` must stop, although more may be readable.
     fn limit(&self, _position: u64) -> u64 {
         u64::MAX
@@ -141,7 +141,7 @@ pub struct Scan {
     queue: Arc<MappedFileQueue>,
     cursor: Cursor,
     /// The scan may return each record that begins before this offset, without a look at `until`,
-    /// the follower, the locators or its progress. It is 0 in a reverse scan, and inside a pack.
+    /// `scan_end`, the locators or its progress. It is 0 in a reverse scan, and inside a pack.
     allowed_to: u64,
     progress: Progress,
     /// The scan ends here for good.
@@ -150,7 +150,7 @@ pub struct Scan {
     /// Whether a record or a blank was found where the scan began. If not, the scan perhaps began
     /// inside a record, and this is not damage.
     on_boundary: bool,
-    follower: Option<Arc<dyn FollowLog>>,
+    scan_end: Option<Arc<dyn ScanEnd>>,
     /// `None` if the scan fails whenever retention removes the next file.
     may_pass_removed: Option<MayPassRemoved>,
     /// `None` if the scan leaves out the messages of deleted topics in any case.
@@ -229,7 +229,7 @@ impl Scan {
             until: u64::MAX,
             is_over: None,
             on_boundary: false,
-            follower: None,
+            scan_end: None,
             may_pass_removed: None,
             may_pass_deleted: None,
             wanted: None,
@@ -245,10 +245,10 @@ impl Scan {
         }
     }
 
-    /// Lets `follower` decide where the log ends.
+    /// Lets `scan_end` decide where the log ends.
     #[doc(hidden)]
-    pub fn following(mut self, follower: Option<Arc<dyn FollowLog>>) -> Self {
-        self.follower = follower;
+    pub fn with_end(mut self, scan_end: Option<Arc<dyn ScanEnd>>) -> Self {
+        self.scan_end = scan_end;
         self
     }
 
@@ -363,9 +363,9 @@ impl Scan {
     }
 
     fn wait(&self, deadline: Option<Instant>) -> bool {
-        match &self.follower {
+        match &self.scan_end {
             None => self.queue.committed().wait_past(self.cursor.position, deadline),
-            Some(follower) => follower.wait_past(self.cursor.position, deadline),
+            Some(scan_end) => scan_end.wait_past(self.cursor.position, deadline),
         }
     }
 
@@ -436,7 +436,7 @@ impl Scan {
                     let Some(taken) = taken else { continue };
                     return Some(Ok(taken));
                 }
-                match self.look_further() {
+                match self.extend_limit() {
                     Ok(true) => continue,
                     Ok(false) => return None,
                     Err(error) => return Some(Err(error)),
@@ -452,7 +452,7 @@ impl Scan {
                     return self.cursor.pass(layout, &mut take).map(Ok);
                 }
                 Some(Err(other)) => *other,
-                None => match self.look_for_file() {
+                None => match self.find_next_file() {
                     Ok(true) => continue,
                     Ok(false) => return None,
                     Err(error) => return Some(Err(error)),
@@ -493,7 +493,7 @@ impl Scan {
 
     /// Finds out how far the scan may read now. Returns false at its end.
     #[inline(never)]
-    fn look_further(&mut self) -> Result<bool> {
+    fn extend_limit(&mut self) -> Result<bool> {
         if self.is_finished() {
             return Ok(false);
         }
@@ -515,32 +515,32 @@ impl Scan {
     /// The end of the log for this scan. Looks for new records if it has read all known ones.
     fn readable_end(&self) -> u64 {
         let committed = self.queue.committed();
-        let Some(follower) = &self.follower else { return committed.get() };
+        let Some(scan_end) = &self.scan_end else { return committed.get() };
         if committed.get() <= self.cursor.position {
-            follower.look();
+            scan_end.update_end();
         }
         // The limit is read second, because a writer sets it before its first append.
         let end = committed.get();
         if end <= self.cursor.position {
             return end;
         }
-        end.min(follower.limit(self.cursor.position))
+        end.min(scan_end.limit(self.cursor.position))
     }
 
     /// Call this if the log has no file at the position. Returns whether the scan can continue.
     #[cold]
-    fn look_for_file(&mut self) -> Result<bool> {
-        self.follower.iter().for_each(|follower| follower.look());
+    fn find_next_file(&mut self) -> Result<bool> {
+        self.scan_end.iter().for_each(|scan_end| scan_end.update_end());
         Ok(self.queue.pin(self.cursor.position).is_some() || self.pass_removed()?)
     }
 
     /// Finds out why nothing can be read at the position. Returns true after it has moved past what
     /// retention has removed, and false at the end of the log.
     fn pass_removed(&mut self) -> Result<bool> {
-        self.follower.as_ref().map_or(Ok(()), |follower| follower.check())?;
+        self.scan_end.as_ref().map_or(Ok(()), |scan_end| scan_end.check())?;
         let at = self.cursor.position;
         let Some(first) = self.queue.removed_up_to(at) else {
-            if self.follower.as_ref().is_some_and(|follower| follower.is_closed_reader())
+            if self.scan_end.as_ref().is_some_and(|scan_end| scan_end.is_closed_reader())
                 && at < self.queue.committed().get()
                 && self.queue.find(at).is_none()
             {

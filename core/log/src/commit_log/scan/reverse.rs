@@ -53,7 +53,7 @@ impl Scan {
     pub(super) fn step_back(&mut self) -> Result<Option<RecordLayout>> {
         let (at, layout) = loop {
             if self.reverse.as_ref().is_some_and(|it| self.cursor.position <= it.allowed_from) {
-                self.look_further_back();
+                self.extend_limit_backwards();
             }
             match self.previous_part()? {
                 None => return Ok(None),
@@ -73,8 +73,8 @@ impl Scan {
 
     /// Moves to the previous part that can have a wanted record.
     #[inline(never)]
-    fn look_further_back(&mut self) {
-        self.look_for_deletions();
+    fn extend_limit_backwards(&mut self) {
+        self.refresh_deletions();
         let position = self.cursor.position;
         let (allowed_from, is_border) = self.jump_backwards();
         if let Some(reverse) = &mut self.reverse {
@@ -127,7 +127,7 @@ impl Scan {
     /// Call this if the log has no file before the position. Fails if the scan lacks messages.
     #[cold]
     fn check_is_complete(&self) -> Result<()> {
-        self.follower.as_ref().map_or(Ok(()), |follower| follower.check())?;
+        self.scan_end.as_ref().map_or(Ok(()), |scan_end| scan_end.check())?;
         if self.queue.committed().is_closed() {
             return Err(was_closed());
         }

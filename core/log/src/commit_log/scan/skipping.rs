@@ -50,7 +50,7 @@ impl Scan {
             return Err(error);
         }
         // The log can also have been replaced, which has the same status.
-        self.follower.as_ref().map_or(Ok(()), |follower| follower.check())?;
+        self.scan_end.as_ref().map_or(Ok(()), |scan_end| scan_end.check())?;
         let range = if let Some(lost) = lost.clone() {
             self.cursor.move_to(if self.is_reverse() { self.until } else { lost.end });
             self.on_boundary = true;

@@ -14,7 +14,7 @@ impl Scan {
     #[doc(hidden)]
     #[must_use]
     pub fn asks_for_syncs(&self) -> bool {
-        self.follower.as_ref().is_some_and(|follower| follower.asks_for_syncs())
+        self.scan_end.as_ref().is_some_and(|scan_end| scan_end.asks_for_syncs())
     }
 
     /// Whether a scan that has reached its end must read again after a sync. This is also so if it
@@ -22,22 +22,22 @@ impl Scan {
     #[doc(hidden)]
     #[must_use]
     pub fn awaits_sync(&self) -> bool {
-        let Some(follower) = self.follower.as_ref().filter(|it| it.asks_for_syncs()) else {
+        let Some(scan_end) = self.scan_end.as_ref().filter(|it| it.asks_for_syncs()) else {
             return false;
         };
         let position = self.cursor.position;
         let end = self.queue.published();
         !self.is_finished()
             && !self.is_reverse()
-            && (position < end || follower.limit(end.saturating_sub(1)) < end)
+            && (position < end || scan_end.limit(end.saturating_sub(1)) < end)
     }
 
     /// Waits for the sync that the scan awaits. Returns false if it awaits none.
     pub(super) fn sync(&self) -> Result<bool> {
-        let Some(follower) = self.follower.as_ref().filter(|_| self.awaits_sync()) else {
+        let Some(scan_end) = self.scan_end.as_ref().filter(|_| self.awaits_sync()) else {
             return Ok(false);
         };
-        follower.sync().map(|()| true)
+        scan_end.sync().map(|()| true)
     }
 
     /// Call this at the end of the scan.

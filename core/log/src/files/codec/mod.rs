@@ -36,7 +36,7 @@ pub use record_view::{CopiedRecord, RecordView};
 pub use tagging::Tagging;
 
 /// Receives encoded bytes in order. The log's writer is a sink, and so is `Vec`.
-pub trait Sink {
+pub trait ByteSink {
     /// Takes the size of a record or blank, which is its first four bytes. The log's writer stores
     /// it last, because a record exists for readers as soon as its size is there.
     #[inline]
@@ -64,7 +64,7 @@ pub trait Sink {
     }
 }
 
-impl Sink for Vec<u8> {
+impl ByteSink for Vec<u8> {
     fn put(&mut self, bytes: &[u8]) {
         self.extend_from_slice(bytes);
     }

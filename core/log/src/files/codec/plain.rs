@@ -5,7 +5,7 @@
 
 use super::properties::{RECORD_CRC_BYTES, fill_record_crc_property};
 use super::record::{CRC_BITS, HEAD_BYTES, Head, LogRecord, MAGIC_V1, Stamp, fill_head};
-use super::{QueueKind, Sink, Tagging};
+use super::{ByteSink, QueueKind, Tagging};
 use crate::sys::crc;
 use crate::types::offset::host::IPV4_HOST_BYTES;
 
@@ -87,7 +87,7 @@ impl LogRecord for PlainRecord<'_> {
     }
 
     #[inline(always)]
-    fn encode(&self, stamp: Stamp, sink: &mut impl Sink) {
+    fn encode(&self, stamp: Stamp, sink: &mut impl ByteSink) {
         let PlainBody { body, sum, host } = self.body;
         let head = Head {
             size: self.size_bytes(),

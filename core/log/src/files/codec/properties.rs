@@ -16,8 +16,8 @@ use std::borrow::Cow;
 use std::fmt::NumBuffer;
 
 use self::table::properties_that_are;
+use super::ByteSink;
 use super::SECTOR_BYTES;
-use super::Sink;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
@@ -328,7 +328,7 @@ impl<'a> PropertySource<'a> {
     /// Whether zeros in the encoded properties look like lost bytes: of a record CRC, of the
     /// record's end, or of a whole sector. Such a record needs a record CRC, so that recovery keeps
     /// it.
-    pub(crate) fn look_torn(&self) -> bool {
+    pub(crate) fn seem_torn(&self) -> bool {
         let mut end = LastBytes([PROPERTY_SEPARATOR; _]);
         self.encode(&mut end);
         let length = self.length();
@@ -343,13 +343,13 @@ impl<'a> PropertySource<'a> {
     /// Writes the properties. Leaves out pairs that other fields replace. It also leaves out a
     /// `__CRC32#` pair, because that is the CRC of the record from which the pairs were copied.
     #[inline(always)]
-    pub fn encode(&self, sink: &mut impl Sink) {
+    pub fn encode(&self, sink: &mut impl ByteSink) {
         if !self.is_empty() {
             self.encode_all(sink);
         }
     }
 
-    fn encode_all(&self, sink: &mut impl Sink) {
+    fn encode_all(&self, sink: &mut impl ByteSink) {
         sink.put(self.raw);
         if self.raw.last().is_some_and(|&last| last != PROPERTY_SEPARATOR)
             && !self.lacks_last_separator()
@@ -467,21 +467,21 @@ fn position(bytes: &[u8], byte: u8) -> Option<usize> {
 }
 
 #[inline(always)]
-fn put_pair(sink: &mut impl Sink, name: &str, value: &[u8]) {
+fn put_pair(sink: &mut impl ByteSink, name: &str, value: &[u8]) {
     sink.put(name.as_bytes());
     sink.put(&[NAME_VALUE_SEPARATOR]);
     sink.put(value);
     sink.put(&[PROPERTY_SEPARATOR]);
 }
 
-fn put_number(sink: &mut impl Sink, name: &str, number: u64) {
+fn put_number(sink: &mut impl ByteSink, name: &str, number: u64) {
     put_pair(sink, name, number.format_into(&mut NumBuffer::new()).as_bytes());
 }
 
 /// Counts bytes instead of writing them.
 struct Length(usize);
 
-impl Sink for Length {
+impl ByteSink for Length {
     fn put(&mut self, bytes: &[u8]) {
         self.0 += bytes.len();
     }
@@ -490,7 +490,7 @@ impl Sink for Length {
 /// Keeps as many of the last bytes as a record CRC and the separator before it have.
 struct LastBytes([u8; RECORD_CRC_BYTES + 1]);
 
-impl Sink for LastBytes {
+impl ByteSink for LastBytes {
     fn put(&mut self, bytes: &[u8]) {
         let count = bytes.len().min(self.0.len());
         let kept = self.0.len() - count;
@@ -708,7 +708,7 @@ struct ZeroSector {
     is_found: bool,
 }
 
-impl Sink for ZeroSector {
+impl ByteSink for ZeroSector {
     fn put(&mut self, bytes: &[u8]) {
         self.is_found |= bytes.contains(&0)
             && bytes.split(|byte| *byte != 0).any(|zeros| zeros.len() >= SECTOR_BYTES);

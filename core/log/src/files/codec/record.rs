@@ -8,7 +8,7 @@ use super::properties::{
     zeroed_record_crc,
 };
 use super::tagging::Tagging;
-use super::{Sink, read_i16, read_i32, read_i64};
+use super::{ByteSink, read_i16, read_i32, read_i64};
 use crate::files::codec::QueueKind;
 use crate::runtime::error::{Error, Result};
 use crate::sys::crc;
@@ -95,7 +95,7 @@ pub trait LogRecord {
     fn queue_kind(&self) -> QueueKind;
     fn tagging(&self) -> Tagging<'_>;
     /// Writes the record: `size_bytes` bytes, in order.
-    fn encode(&self, stamp: Stamp, sink: &mut impl Sink);
+    fn encode(&self, stamp: Stamp, sink: &mut impl ByteSink);
 }
 
 /// A record that has no position in the log yet.
@@ -165,7 +165,7 @@ impl RecordFields<'_> {
     /// Writes the topic and the properties. Adds a separator if the record CRC follows and needs
     /// one in front.
     #[inline(always)]
-    fn encode_after_body(&self, properties_bytes: u16, sink: &mut impl Sink) {
+    fn encode_after_body(&self, properties_bytes: u16, sink: &mut impl ByteSink) {
         if self.topic.len() > MAX_V1_TOPIC_BYTES {
             sink.put(&(self.topic.len() as u16).to_be_bytes());
         } else {
@@ -234,7 +234,7 @@ impl<'a> NewRecord<'a> {
         }
         if !fields.record_crc && !fields.properties.is_empty() {
             // Without a CRC of its own, such a record could be read as damaged.
-            fields.record_crc = fields.properties.look_torn();
+            fields.record_crc = fields.properties.seem_torn();
         }
         let properties_bytes = fields.properties_bytes()?;
         let topic_width = if fields.topic.len() > MAX_V1_TOPIC_BYTES { 2 } else { 1 };
@@ -323,7 +323,7 @@ impl<'a> NewRecord<'a> {
     /// Writes the fields between size and body for hosts of any address family. Returns the CRC of
     /// all bytes before the record CRC.
     #[cold]
-    fn put_any_head(&self, stamp: Stamp, sink: &mut impl Sink) -> u32 {
+    fn put_any_head(&self, stamp: Stamp, sink: &mut impl ByteSink) -> u32 {
         let head = self.head(Default::default(), stamp);
         let [size, others @ ..] = head.map(u64::to_le_bytes);
         let (size, magic) = size.split_at(4);
@@ -358,7 +358,7 @@ impl LogRecord for NewRecord<'_> {
     }
 
     #[inline(always)]
-    fn encode(&self, stamp: Stamp, sink: &mut impl Sink) {
+    fn encode(&self, stamp: Stamp, sink: &mut impl ByteSink) {
         let fields = &self.fields;
         sink.put_size(self.size.to_be_bytes());
         let crc = match (fields.born_host.as_ipv4(), fields.store_host.as_ipv4()) {
@@ -447,7 +447,7 @@ pub(super) fn fill_head(head: &[u64; crc::WORDS], bytes: &mut [u8; HEAD_BYTES - 
     }
 }
 
-impl Sink for crc::Pieces {
+impl ByteSink for crc::Pieces {
     #[inline(always)]
     fn put(&mut self, bytes: &[u8]) {
         self.put(bytes);
@@ -456,7 +456,7 @@ impl Sink for crc::Pieces {
 
 /// Writes the blank that ends a file. `room` is the number of bytes up to the end of the file. Only
 /// the first 8 of them are written.
-pub fn encode_blank(room: u32, sink: &mut impl Sink) {
+pub fn encode_blank(room: u32, sink: &mut impl ByteSink) {
     sink.put_size(room.to_be_bytes());
     sink.put(&MAGIC_BLANK.to_be_bytes());
 }

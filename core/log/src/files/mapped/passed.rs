@@ -40,7 +40,7 @@ impl MappedFileQueue {
         Progress::begin_at(range.start).move_to(range.end, self);
     }
 
-    /// Records that a follower has jumped over a range of physical offsets, without reading it.
+    /// Records that a reader has jumped over a range of physical offsets, without reading it.
     pub(crate) fn jumped_over(&self, range: Range<u64>) {
         let left = range.start / CHUNK_BYTES;
         self.pass_chunks(left..(left + 1).min(range.end / CHUNK_BYTES));

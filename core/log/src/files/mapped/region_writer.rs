@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::ptr::NonNull;
 use std::sync::atomic::{Ordering, fence};
 
-use crate::files::codec::Sink;
+use crate::files::codec::ByteSink;
 use crate::files::codec::atomic_batch::{PENDING_AT, PENDING_BYTE};
 use crate::sys::region::{Region, fetch};
 
@@ -50,7 +50,7 @@ pub struct RegionWriter<'r> {
     start: usize,
     position: usize,
     end: usize,
-    /// Zero until [`Sink::put_size`] sets it.
+    /// Zero until [`ByteSink::put_size`] sets it.
     size: [u8; 4],
 }
 
@@ -120,7 +120,7 @@ impl PendingMagic<'_> {
     }
 }
 
-impl Sink for RegionWriter<'_> {
+impl ByteSink for RegionWriter<'_> {
     #[inline(always)]
     fn put_size(&mut self, size: [u8; 4]) {
         if self.position == self.start && self.end - self.start >= size.len() {

@@ -90,7 +90,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::files::codec::Sink;
+    use crate::files::codec::ByteSink;
     use crate::files::mapped::RegionWriter;
 
     const RING: u64 = 64;

@@ -71,7 +71,7 @@ impl SpaceAccount {
 
     /// What the system reports for a path, and the reserves that it takes for used. A reserve that
     /// grows meanwhile is too small here, and never too large.
-    fn look(&self, path: &Path) -> io::Result<(DiskUsage, Reserves)> {
+    fn usage_and_reserves(&self, path: &Path) -> io::Result<(DiskUsage, Reserves)> {
         let created = self.created.lock();
         let reserves = self.reserves(&created);
         Ok((self.log.disk().usage(path)?, reserves))
@@ -79,14 +79,15 @@ impl SpaceAccount {
 
     /// How full the disk with a path is. `device` is that of the path.
     pub(super) fn usage(&self, path: &Path, device: u64) -> io::Result<DiskUsage> {
-        self.look(path).map(|(usage, reserves)| reserves.count_as_free(usage, device))
+        self.usage_and_reserves(path).map(|(usage, reserves)| reserves.count_as_free(usage, device))
     }
 
     /// `None` if that is unknown, also because the next file can go to another disk.
     pub fn log_space(&self) -> Option<LogSpace> {
         let [(directory, device)] = &self.directories[..] else { return None };
         let log_end = self.log.published();
-        let (usage, reserves) = self.look(directory).ok().filter(|it| it.0.total_bytes > 0)?;
+        let (usage, reserves) =
+            self.usage_and_reserves(directory).ok().filter(|it| it.0.total_bytes > 0)?;
         let Reserves([[_, in_newest], [_, in_next]]) = reserves;
         let free_bytes =
             usage.available_bytes + in_newest + in_next.saturating_sub(LEAST_KEPT_BYTES);

@@ -79,23 +79,23 @@ impl<'a> At<'a> {
     }
 
     /// The metadata of the entry itself. Does not follow a symbolic link.
-    pub(super) fn look(self) -> io::Result<Stat> {
+    pub(super) fn metadata(self) -> io::Result<Stat> {
         Ok(statat(self.directory, self.path, AtFlags::SYMLINK_NOFOLLOW)?)
     }
 
     /// Whether this path is a file with this inode number.
     pub(super) fn is_named(self, inode: u64) -> bool {
-        self.look().is_ok_and(|found| found.st_ino == inode)
+        self.metadata().is_ok_and(|found| found.st_ino == inode)
     }
 
     /// Opens a file of a store. Fails for anything else: does not follow a symbolic link, and does
     /// not wait for a writer if the path is a pipe.
     pub(super) fn open_file(self, flags: OFlags) -> io::Result<File> {
-        self.open_file_and_look(flags).map(|(file, _)| file)
+        self.open_file_with_metadata(flags).map(|(file, _)| file)
     }
 
     /// Opens a file of a store as [`At::open_file`] does, and also returns its metadata.
-    pub(super) fn open_file_and_look(self, flags: OFlags) -> io::Result<(File, Stat)> {
+    pub(super) fn open_file_with_metadata(self, flags: OFlags) -> io::Result<(File, Stat)> {
         let foreign = |found: Stat| {
             let kind = FileType::from_raw_mode(found.st_mode);
             (!kind.is_file()).then(|| ForeignEntry::of(self.name(), kind).into())
@@ -108,7 +108,7 @@ impl<'a> At<'a> {
         // For links, pipes and sockets, the system's own error says little.
         opened.map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => error,
-            _ => self.look().ok().and_then(foreign).unwrap_or(error),
+            _ => self.metadata().ok().and_then(foreign).unwrap_or(error),
         })
     }
 
@@ -158,7 +158,7 @@ impl<'a> At<'a> {
     /// Replaces this file by another one. The new file gets the owner, group and mode of the old
     /// one.
     pub(super) fn replace_by(self, from: Self) -> io::Result<()> {
-        if let Ok(kept) = self.look() {
+        if let Ok(kept) = self.metadata() {
             let new = from.open_file(OFlags::RDONLY)?;
             share(&new, &fstat(&new)?, &kept, ALL_PERMISSIONS)?;
         }
@@ -270,7 +270,7 @@ pub(super) fn sync_directory(
 
 /// If a store needs a directory at this path, but there is something else, returns that.
 pub fn not_a_directory(path: &Path) -> Option<ForeignEntry> {
-    let kind = FileType::from_raw_mode(At::named(path).look().ok()?.st_mode);
+    let kind = FileType::from_raw_mode(At::named(path).metadata().ok()?.st_mode);
     (!kind.is_dir()).then(|| ForeignEntry::of(path.file_name().unwrap_or_default(), kind))
 }
 

@@ -148,7 +148,7 @@ impl<T: Locate> Disk for T {
             }
             let at = At { directory: listed.fd()?, path: Path::new(name) };
             // The entry may have been removed in the meantime.
-            let Some(found) = at.look().if_exists()? else { continue };
+            let Some(found) = at.metadata().if_exists()? else { continue };
             let kind = FileType::from_raw_mode(found.st_mode);
             if !kind.is_file() && !kind.is_dir() {
                 return Err(ForeignEntry::of(name, kind).into());
@@ -168,7 +168,7 @@ impl<T: Locate> Disk for T {
     }
 
     fn find(&self, path: &Path) -> io::Result<Option<Entry>> {
-        let found = self.path_at(path).at()?.look().if_exists()?;
+        let found = self.path_at(path).at()?.metadata().if_exists()?;
         Ok(found.map(|found| entry_of(path.file_name().unwrap_or_default(), &found)))
     }
 
@@ -211,7 +211,7 @@ impl<T: Locate> Disk for T {
         let path_at = self.path_at(path);
         let at = path_at.at()?;
         let flags = if access == Access::Read { OFlags::RDONLY } else { OFlags::RDWR };
-        let (file, found) = at.open_file_and_look(flags)?;
+        let (file, found) = at.open_file_with_metadata(flags)?;
         if access == Access::Write && found.st_nlink > 1 {
             return path_at.file(at.unshare(&file)?);
         }
@@ -231,7 +231,7 @@ impl<T: Locate> Disk for T {
     fn unshare(&self, path: &Path) -> io::Result<bool> {
         let path_at = self.path_at(path);
         let at = path_at.at()?;
-        let (file, found) = at.open_file_and_look(OFlags::RDWR)?;
+        let (file, found) = at.open_file_with_metadata(OFlags::RDWR)?;
         let is_shared = found.st_nlink > 1;
         if is_shared {
             at.unshare(&file)?;
@@ -268,7 +268,7 @@ impl<T: Locate> Disk for T {
         let path_at = self.path_at(directory);
         let Ok(at) = path_at.at() else { return false };
         let held = path_at.held.is_some().then(|| fstat(at.directory).ok()).flatten();
-        let own = at.look().ok();
+        let own = at.metadata().ok();
         held.zip(own).is_some_and(|(held, own)| held.st_dev == own.st_dev)
             && Os::can_sync_file_system()
     }
@@ -328,14 +328,14 @@ impl<T: Locate> Disk for T {
             return false;
         }
         let other = path.with_file_name(OsStr::from_bytes(&other));
-        let look = |path: &Path| self.path_at(path).at().ok()?.look().ok();
-        look(&other)
-            .zip(look(path))
+        let metadata = |path: &Path| self.path_at(path).at().ok()?.metadata().ok();
+        metadata(&other)
+            .zip(metadata(path))
             .is_some_and(|(other, own)| (other.st_dev, other.st_ino) == (own.st_dev, own.st_ino))
     }
 
     fn modified(&self, path: &Path) -> io::Result<SystemTime> {
-        let found = self.path_at(path).at()?.look()?;
+        let found = self.path_at(path).at()?.metadata()?;
         let seconds = Duration::from_secs(u64::try_from(found.st_mtime).unwrap_or(0));
         Ok(UNIX_EPOCH + seconds)
     }

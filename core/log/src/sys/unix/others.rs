@@ -22,7 +22,7 @@ impl Others {
 /// Whether other users may read the deciding file in a directory. `None` if it has none.
 fn are_admitted(directory: At<'_>) -> Option<bool> {
     DECIDING_FILES.into_iter().find_map(|name| {
-        let found = At { path: &directory.path.join(name), ..directory }.look().ok()?;
+        let found = At { path: &directory.path.join(name), ..directory }.metadata().ok()?;
         let is_file = FileType::from_raw_mode(found.st_mode).is_file();
         is_file.then(|| Mode::from_raw_mode(found.st_mode).contains(Mode::ROTH))
     })

@@ -115,17 +115,17 @@ impl<T: AsFd> Own<T> {
     /// The file or socket. Fails if the descriptor leads to another one or was closed, and if the
     /// disk fails.
     pub fn get(&self) -> io::Result<&T> {
-        self.look(false).map(|_| &*self.opened)
+        self.check_identity(false).map(|_| &*self.opened)
     }
 
     /// The length of the file. Fails as [`Own::get`] does, with one system call for both.
     pub(super) fn length(&self) -> io::Result<u64> {
-        self.look(true)
+        self.check_identity(true)
     }
 
     /// Checks the descriptor, and returns the length of its file if that is wanted.
-    fn look(&self, wants_length: bool) -> io::Result<u64> {
-        match look_at(self.opened.as_fd(), wants_length) {
+    fn check_identity(&self, wants_length: bool) -> io::Result<u64> {
+        match identity_and_length(self.opened.as_fd(), wants_length) {
             Ok((identity, length)) if identity == self.identity => Ok(length),
             Err(error) if !is_closed(&error) => Err(error),
             _ => Err(self.lost()),
@@ -182,11 +182,11 @@ fn is_closed(error: &io::Error) -> bool {
 
 /// The device and the inode number of an open file.
 fn identity(opened: BorrowedFd<'_>) -> io::Result<(u64, u64)> {
-    Ok(look_at(opened, false)?.0)
+    Ok(identity_and_length(opened, false)?.0)
 }
 
 /// The [`identity`] of an open file, and its length if that is wanted.
-fn look_at(opened: BorrowedFd<'_>, length: bool) -> io::Result<((u64, u64), u64)> {
+fn identity_and_length(opened: BorrowedFd<'_>, length: bool) -> io::Result<((u64, u64), u64)> {
     if let Some(found) = Os::identify(opened, length) {
         return found;
     }

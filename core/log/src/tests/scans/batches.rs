@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::{offsets, reversed};
+use crate::bindings::{Filled, FirstMessage, ReadInto};
 use crate::tests::scene::Scene;
 use crate::{
-    Compression, EncodedBatch, Filled, Filter, FirstMessage, FlushMode, Log, Message, Scan,
-    ScanOptions, Sink, encode_batch,
+    Compression, EncodedBatch, Filter, FlushMode, Log, Message, Scan, ScanOptions, encode_batch,
 };
 
 /// No index knows this filter, so a scan with it tests each record.
@@ -25,7 +25,7 @@ fn append_rare_pair(log: &Log, between: usize) {
 }
 
 fn read(scan: &mut Scan, first: FirstMessage, window_bytes: usize) -> Filled {
-    scan.read_ahead(first, window_bytes, Sink::Function(&mut |_| true)).unwrap()
+    scan.read_ahead(first, window_bytes, ReadInto::Function(&mut |_| true)).unwrap()
 }
 
 #[test]

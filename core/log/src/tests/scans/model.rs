@@ -13,12 +13,13 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng};
 use super::jumps::Parts;
 use super::{HEAD_BYTES, at, forged_body, record_to_forge};
 use crate::append::{Finish, Limits};
+use crate::bindings::{CopiedRecord, FirstMessage, ReadInto};
 use crate::test_hooks::{SEGMENT, eventually};
 use crate::tests::scene::Scene;
 use crate::types::names::BLOCK_INDEX_DIRECTORY;
 use crate::{
-    Compression, CopiedRecord, EncodedBatch, Filter, FirstMessage, FlushMode, Log, Message,
-    OnDamage, ReadableLog, RecordView, Result, Scan, ScanOptions, Sink, Status, encode_batch,
+    Compression, EncodedBatch, Filter, FlushMode, Log, Message, OnDamage, ReadableLog, RecordView,
+    Result, Scan, ScanOptions, Status, encode_batch,
 };
 
 /// Half of the messages have the first one.
@@ -360,7 +361,7 @@ const READERS: [Reader; 5] = [
     },
     |scan, count, found| {
         let mut messages = Vec::new();
-        let sink = Sink::Views { views: &mut messages, max: count + 1 };
+        let sink = ReadInto::Views { views: &mut messages, max: count + 1 };
         scan.read_ahead(FirstMessage::Wait(Duration::ZERO), usize::MAX, sink)?;
         // The last one was only read ahead.
         let ahead = (messages.len() > count).then(|| scan.offset_before(&messages.remove(count)));
@@ -370,7 +371,7 @@ const READERS: [Reader; 5] = [
     |scan, count, found| {
         let mut messages = Vec::new();
         for _ in 0..2 {
-            let sink = Sink::Views { views: &mut messages, max: count + 1 };
+            let sink = ReadInto::Views { views: &mut messages, max: count + 1 };
             scan.read_ahead(FirstMessage::Wait(Duration::ZERO), usize::MAX, sink)?;
             if messages.len() > count {
                 scan.put_back(&messages.remove(count));
@@ -382,7 +383,7 @@ const READERS: [Reader; 5] = [
     },
     |scan, count, found| {
         // Only the window ends this read.
-        let sink = Sink::Function(&mut |message| {
+        let sink = ReadInto::Function(&mut |message| {
             found.push(id_of(message.record()));
             true
         });

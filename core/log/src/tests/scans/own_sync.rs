@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::checkpoint::UNTRUSTED_CACHE;
-use crate::read::LogFollower;
+use crate::read::WatchedLog;
 use crate::test_hooks::fault_disk::{Call, Hits};
 use crate::tests::scene::{Scene, fill};
 use crate::{FlushMode, Log, PhysicalOffset, ReadableLog, Result, ScanOptions, Status};
@@ -21,8 +21,8 @@ fn half_synced() -> (Scene, Log, Vec<PhysicalOffset>) {
 
 fn reader_of(scene: &Scene) -> ReadableLog {
     let disk = Arc::new(scene.disk.clone()) as _;
-    let follower = LogFollower::open(&disk, scene.path(), &scene.options).unwrap();
-    ReadableLog::of_follower(&follower, scene.options.crc_check_on_read())
+    let follower = WatchedLog::open(&disk, scene.path(), &scene.options).unwrap();
+    ReadableLog::of_watched(&follower, scene.options.crc_check_on_read())
 }
 
 fn durable(log: &ReadableLog) -> Result<Vec<PhysicalOffset>> {
@@ -91,7 +91,7 @@ fn it_syncs_nothing_after_a_failed_sync_or_in_the_store_of_a_broker() {
 fn a_scan_that_asks_for_a_sync_fails_with_it() {
     let (scene, log, placed) = half_synced();
     scene.disk.fail(Call::SyncData, "commitlog", Hits::First, libc::EIO);
-    let mut scan = log.scan(placed[0]).unwrap().following(Some(log.durable_end_with_syncs()));
+    let mut scan = log.scan(placed[0]).unwrap().with_end(Some(log.durable_end_with_syncs()));
     assert_eq!(scan.by_ref().take(2).filter(Result::is_ok).count(), 2);
     for _ in 0..2 {
         assert_eq!(scan.next().unwrap().unwrap_err().status(), Status::Io);

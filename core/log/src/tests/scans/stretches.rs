@@ -1,8 +1,9 @@
 //! Where a stretch ends. `model.rs` compares its messages.
 
 use super::HEAD_BYTES;
+use crate::bindings::Stretch;
 use crate::tests::scene::{Scene, fill};
-use crate::{FlushMode, Log, Message, Scan, ScanOptions, Status, Stretch};
+use crate::{FlushMode, Log, Message, Scan, ScanOptions, Status};
 
 const ANY: usize = usize::MAX;
 

@@ -37,7 +37,7 @@ use crate::types::status::Status;
 use crate::writer::{Registry, Writer};
 
 /// The time between two looks at long jobs.
-pub(super) const LOOK_EVERY: Duration = Duration::from_secs(10);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// One group, shared by its members.
 #[derive(Debug)]
@@ -821,11 +821,11 @@ impl ConfigService {
         let shared = Arc::clone(&groups);
         let signal = Arc::clone(&groups.joined);
         let failure = "long jobs cannot be watched";
-        let period = Period { signal, interval: LOOK_EVERY, rest_per_work: 0, failure };
+        let period = Period { signal, interval: CHECK_INTERVAL, rest_per_work: 0, failure };
         let mut looked = clock.now();
         let work = move || {
             let before = std::mem::replace(&mut looked, clock.now());
-            Ok(shared.look_at_long_jobs(&(before..looked)))
+            Ok(shared.check_long_jobs(&(before..looked)))
         };
         Ok(Self { groups, service, long_jobs: period.start(work)? })
     }

@@ -4,18 +4,18 @@
 use std::ops::Range;
 use std::time::Instant;
 
-use super::groups::{Groups, LOOK_EVERY};
+use super::groups::{CHECK_INTERVAL, Groups};
 use crate::delivery::group::rules::record::{first_id, first_topic};
 use crate::delivery::group::warnings::{LONG_JOB, warn_of_long_job};
 
 impl Groups {
     /// `during` is the time since the last look. Returns whether any group has members.
-    pub(crate) fn look_at_long_jobs(&self, during: &Range<Instant>) -> bool {
+    pub(crate) fn check_long_jobs(&self, during: &Range<Instant>) -> bool {
         let active: Vec<_> = self.active.lock().values().cloned().collect();
         for group in &active {
             let mut state = group.state.lock();
             // If more time has passed, this process may have been stopped itself.
-            state.count_silence((during.end - during.start).min(2 * LOOK_EVERY));
+            state.count_silence((during.end - during.start).min(2 * CHECK_INTERVAL));
             let runs = state.grown_long(LONG_JOB, during);
             drop(state);
             for run in runs {

@@ -211,7 +211,7 @@ impl World {
             polls,
         };
         self.members.insert(id, member);
-        self.look();
+        self.mark_unwanted();
         id
     }
 
@@ -237,11 +237,11 @@ impl World {
             self.store();
             self.begin();
         }
-        self.look();
+        self.mark_unwanted();
     }
 
     /// Records which messages no member wants.
-    fn look(&mut self) {
+    fn mark_unwanted(&mut self) {
         self.former.retain(|(_, until)| *until > self.now);
         let wishes: Vec<_> = self.members.values().map(|member| member.wish).collect();
         for message in self.queues.iter_mut().flatten() {
@@ -308,7 +308,7 @@ impl World {
         self.restarts[queue] += u32::from(restarts == Some(true));
         (self.committed[queue], self.delivery_state[queue]) =
             (offset as u64, DeliveryState::default());
-        self.look();
+        self.mark_unwanted();
     }
 
     /// Whether a member can get a message: no member holds it, or its visibility timeout is over.
@@ -589,7 +589,7 @@ impl World {
             self.end_read(id, MAX_IN_HAND);
         }
         self.now += Duration::from_secs(1000);
-        self.look();
+        self.mark_unwanted();
         self.begin_overdue_retries();
         self.end_retries(true);
     }
@@ -661,11 +661,11 @@ proptest! {
                 (1 | 2, _) => {
                     let tag = other % 3;
                     world.queues[one % 2].push(Message { tag, ..Message::default() });
-                    world.look();
+                    world.mark_unwanted();
                 }
                 (3, _) => {
                     world.now += Duration::from_secs(one as u64 / 8);
-                    world.look();
+                    world.mark_unwanted();
                 }
                 (4, _) => world.store(),
                 (5, _) => world.begin_overdue_retries(),

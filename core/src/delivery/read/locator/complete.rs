@@ -9,13 +9,13 @@
 
 use std::sync::Arc;
 
-use cairnlog_log::internals::{FollowLog, Notes, is_border, read_checkpoint_if_possible};
+use cairnlog_log::internals::{Notes, ScanEnd, is_border, read_checkpoint_if_possible};
 
 use super::merge::{Complete, checked_record};
 use super::recent::RecentQueues;
 use crate::collections::OrderedMap;
 use crate::delivery::read::unindexed::Unindexed;
-use crate::delivery::read::{Follower, Reading, Source};
+use crate::delivery::read::{Reading, Source, WatchedStore};
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::ConsumeQueue;
 use crate::indexes::index::Index;
@@ -37,7 +37,7 @@ struct CheckedQueues {
     recent: RecentQueues,
 }
 
-/// What a follower has found out about its queues.
+/// What a reader has found out about its queues.
 #[derive(Debug, Default)]
 pub(in crate::delivery::read) struct QueueCheck(Mutex<CheckState>);
 
@@ -57,7 +57,7 @@ impl Reading {
         queue_id: Option<i32>,
         credit_bytes: &mut u64,
     ) -> Result<Option<Complete<Arc<ConsumeQueue>>>> {
-        let Source::Follower(follower) = &self.source else {
+        let Source::WatchedStore(watched) = &self.source else {
             self.refresh();
             let dispatched = self.dispatched();
             let mut sources = self.queues.of_topic(topic);
@@ -65,7 +65,7 @@ impl Reading {
             let part = self.queues.completeness().get().queues..dispatched;
             return Ok(self.checked(Complete { part, sources }));
         };
-        let found = follower.complete_queues(topic, queue_id, credit_bytes)?;
+        let found = watched.complete_queues(topic, queue_id, credit_bytes)?;
         Ok(found.and_then(|complete| self.checked(complete)))
     }
 
@@ -78,7 +78,7 @@ impl Reading {
         let Some(index) = &self.index else { return Ok(None) };
         let named = topic.map(|topic| vec![topic.to_owned()]);
         self.refresh();
-        let Source::Follower(follower) = &self.source else {
+        let Source::WatchedStore(watched) = &self.source else {
             let dispatched = self.dispatched();
             let from = self.queues.completeness().get();
             // Only the queues know the topics.
@@ -89,11 +89,11 @@ impl Reading {
         };
         let topics = match named {
             Some(sources) => Some(Complete { part: 0..u64::MAX, sources }),
-            None => follower.all_topics(credit_bytes)?,
+            None => watched.all_topics(credit_bytes)?,
         };
         let Some(Complete { part, sources }) = topics else { return Ok(None) };
-        let Unindexed { lost, tail, notes } = follower.unindexed(index)?;
-        self.check_is_of_log(index).inspect_err(|_| follower.forget_index(index))?;
+        let Unindexed { lost, tail, notes } = watched.unindexed(index)?;
+        self.check_is_of_log(index).inspect_err(|_| watched.forget_index(index))?;
         let noted = notes.and_then(|notes| notes.index_files.and(notes.complete_from));
         // An index of RocketMQ may begin later than its log.
         let beginning = index.gaps(true).into_iter().next().filter(|_| noted.is_none());
@@ -120,8 +120,8 @@ impl Reading {
     fn check_is_of_log(&self, index: &Index) -> Result<()> {
         let last = index.checked_end()?.filter(|(offset, _)| *offset >= self.log.min_offset());
         let Some((offset, stored_ms)) = last else { return Ok(()) };
-        if let Source::Follower(follower) = &self.source {
-            follower.look();
+        if let Source::WatchedStore(watched) = &self.source {
+            watched.update_end();
         }
         check_has_record(&self.log, offset, stored_ms)
     }
@@ -132,7 +132,7 @@ fn check_has_record(log: &MappedFileQueue, offset: u64, stored_ms: i64) -> Resul
     checked_record(log, offset, |it| it.store_timestamp_ms() == stored_ms).map(drop)
 }
 
-impl Follower {
+impl WatchedStore {
     fn complete_queues(
         &self,
         topic: &str,
@@ -192,7 +192,7 @@ impl Follower {
         let dispatched = notes.dispatched_offset;
         let mut state = self.check_state();
         let checked_to = state.checked.as_ref().map_or(0, |it| it.dispatched);
-        self.look();
+        self.update_end();
         if checked_to < dispatched && dispatched <= self.log.committed().get() {
             let price_bytes = notes.queues.files.saturating_mul(CHECK_BYTES_PER_FILE);
             let payment = price_bytes.saturating_sub(state.paid_bytes).min(*credit_bytes);

@@ -1,4 +1,4 @@
-//! The queues through which the last scans of a follower have jumped. What they had then stays
+//! The queues through which the last scans of a reader have jumped. What they had then stays
 //! true. So the next scan of such a topic needs no look at the checkpoint or the files.
 
 use std::collections::VecDeque;

@@ -9,7 +9,7 @@
 
 use std::sync::atomic::Ordering;
 
-use cairnlog_log::internals::LastLook;
+use cairnlog_log::internals::LastRefresh;
 
 use super::{ConsumeQueue, DecodedUnit, Unit};
 use crate::files::codec::QueueKind;
@@ -19,7 +19,7 @@ use crate::runtime::error::Result;
 const UNITS_AT_ONCE: u64 = 256;
 
 /// The log of a store that another process writes.
-pub(crate) trait FollowedLog {
+pub(crate) trait WatchedLogBounds {
     /// The physical offset at which the log begins.
     fn min(&self) -> u64;
     /// Looks for new records, and returns the physical offset at which the log ends.
@@ -36,7 +36,7 @@ pub(crate) trait FollowedLog {
 
 /// What happened to a queue since the last look.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::indexes::consume_queue) enum Followed {
+pub(in crate::indexes::consume_queue) enum QueueChange {
     /// It is unchanged or has more units.
     GoesOn,
     /// Its files were removed or built again.
@@ -47,14 +47,14 @@ pub(in crate::indexes::consume_queue) enum Followed {
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Seen {
     /// When all files were last opened again.
-    opened: LastLook,
+    opened: LastRefresh,
     /// An end of the log before which the queue is known to have all its messages.
     complete_to: Option<u64>,
 }
 
 impl ConsumeQueue {
     /// Whether it is known without a system call that the queue has not grown since the last look.
-    pub(crate) fn is_unchanged(&self, log: &dyn FollowedLog) -> bool {
+    pub(crate) fn is_unchanged(&self, log: &dyn WatchedLogBounds) -> bool {
         let Seen { opened, complete_to } = *self.seen.lock();
         complete_to.is_some_and(|end| end == log.end_now()) && !opened.is_old(log.min())
     }
@@ -63,8 +63,8 @@ impl ConsumeQueue {
     pub(in crate::indexes::consume_queue) fn follow(
         &self,
         dispatched_end: Option<u64>,
-        log: &dyn FollowedLog,
-    ) -> Result<Followed> {
+        log: &dyn WatchedLogBounds,
+    ) -> Result<QueueChange> {
         let log_min = log.min();
         let mut opened = self.seen.lock().opened;
         let last = self.end.load(Ordering::Acquire).saturating_sub(1);
@@ -72,17 +72,17 @@ impl ConsumeQueue {
             *self.seen.lock() = Seen::default();
             self.files.close();
             if !self.is_as_known(log_min)? {
-                return Ok(Followed::Changed);
+                return Ok(QueueChange::Changed);
             }
-            opened = LastLook::now(log_min);
+            opened = LastRefresh::now(log_min);
         }
         let has_all = self.add_new_units(log)?;
         *self.seen.lock() = Seen { opened, complete_to: dispatched_end.filter(|_| has_all) };
-        Ok(Followed::GoesOn)
+        Ok(QueueChange::GoesOn)
     }
 
     /// Returns false if the newest unit is being written.
-    fn add_new_units(&self, log: &dyn FollowedLog) -> Result<bool> {
+    fn add_new_units(&self, log: &dyn WatchedLogBounds) -> Result<bool> {
         loop {
             let end = self.end.load(Ordering::Acquire);
             let units = self.files.read_new(end, UNITS_AT_ONCE)?;
@@ -152,11 +152,11 @@ impl ConsumeQueue {
     pub(in crate::indexes::consume_queue) fn load(
         &self,
         dispatched_end: Option<u64>,
-        log: &dyn FollowedLog,
+        log: &dyn WatchedLogBounds,
     ) -> Result<()> {
         let log_min = log.min();
         self.find_range(log_min, log.end_now())?;
-        *self.seen.lock() = Seen { opened: LastLook::now(log_min), complete_to: dispatched_end };
+        *self.seen.lock() = Seen { opened: LastRefresh::now(log_min), complete_to: dispatched_end };
         Ok(())
     }
 }

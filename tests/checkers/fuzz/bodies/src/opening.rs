@@ -41,7 +41,7 @@ pub fn open_twice(directory: &Path, options: &StoreOptions) -> Result<Found, Err
             return Err(error);
         }
     };
-    let first = look(&store, options);
+    let first = contents_of(&store, options);
     if let Ok(planned) = planned {
         assert_eq!(planned.end_offset, first.report.end_offset);
         assert_eq!(planned.bytes_set_aside, first.report.bytes_set_aside);
@@ -49,7 +49,7 @@ pub fn open_twice(directory: &Path, options: &StoreOptions) -> Result<Found, Err
     }
     let closed = close(&store);
     let second = Store::open(directory, options).expect("it was opened before");
-    let found = look(&second, options);
+    let found = contents_of(&second, options);
     let report = &found.report;
     if !options.schedule_enable {
         assert_eq!(report.end_offset, first.report.end_offset);
@@ -122,7 +122,7 @@ fn check(message: &MessageView, verified: bool) {
     assert!(again.is_some(), "the message at {offset} is none");
 }
 
-fn look(store: &Store, options: &StoreOptions) -> Found {
+fn contents_of(store: &Store, options: &StoreOptions) -> Found {
     let report = store.recovery_report().clone();
     assert!(report.min_offset <= report.end_offset);
     // Records are verified only if this recovery has read them.

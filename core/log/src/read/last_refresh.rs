@@ -6,9 +6,9 @@ use super::follow::LIST_LATER;
 
 /// When a reader has last looked at some files by their names. The default is never.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct LastLook(Option<(Instant, u64)>);
+pub struct LastRefresh(Option<(Instant, u64)>);
 
-impl LastLook {
+impl LastRefresh {
     /// `log_min` is the physical offset at which the log begins.
     pub fn now(log_min: u64) -> Self {
         Self(Some((Instant::now(), log_min)))

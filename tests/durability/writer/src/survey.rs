@@ -48,7 +48,7 @@ const AFTERWARDS: &str = "afterwards";
 const THREADS: usize = 4;
 
 /// Checks the stores that the standard input names.
-pub(crate) fn look() -> Outcome<()> {
+pub(crate) fn survey() -> Outcome<()> {
     // A panic is reported in the line of its store.
     std::panic::set_hook(Box::new(|_| {}));
     let lines = Mutex::new(BufReader::new(std::io::stdin()).lines());
@@ -58,7 +58,7 @@ pub(crate) fn look() -> Outcome<()> {
                 let Some(line) = lines.lock().next() else {
                     return Ok(());
                 };
-                let told = look_at(&line.map_err(|error| error.to_string())?);
+                let told = survey_store(&line.map_err(|error| error.to_string())?);
                 let told = told.map_err(|error| error.to_string())?;
                 writeln!(std::io::stdout().lock(), "{told}").map_err(|error| error.to_string())?;
             }
@@ -72,14 +72,14 @@ pub(crate) fn look() -> Outcome<()> {
     outcomes.into_iter().collect::<Result<(), String>>().map_err(Into::into)
 }
 
-fn look_at(line: &str) -> Outcome<Value> {
+fn survey_store(line: &str) -> Outcome<Value> {
     let asked: Value = serde_json::from_str(line)?;
     let case = Case {
         root: PathBuf::from(asked["root"].as_str().ok_or("no root")?),
         probes: serde_json::from_value(asked["probes"].clone())?,
         segment_bytes: asked["segment"].as_u64().ok_or("no segment")?,
     };
-    let told = catch_unwind(AssertUnwindSafe(|| case.look()));
+    let told = catch_unwind(AssertUnwindSafe(|| case.open_and_report()));
     let mut told = match told {
         Ok(Ok(told)) => told,
         Ok(Err(error)) => json!({"failed": error.to_string()}),
@@ -102,7 +102,7 @@ struct Case {
 }
 
 impl Case {
-    fn look(&self) -> Outcome<Value> {
+    fn open_and_report(&self) -> Outcome<Value> {
         let mut options = small_files();
         // Only this program may append to the store.
         options.schedule_enable = false;

@@ -16,13 +16,13 @@ use crate::shared::transport::{Limit, milliseconds};
 const LONGEST_WAIT: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
-pub(crate) struct EndingFollower {
+pub(crate) struct EndingWatcher {
     election: Arc<Election>,
     endings: Arc<Endings>,
     thread: OnDemandThread,
 }
 
-impl EndingFollower {
+impl EndingWatcher {
     pub(crate) fn new(election: &Arc<Election>) -> Self {
         let endings = Arc::new(Endings::new());
         Self { election: Arc::clone(election), endings, thread: OnDemandThread::default() }
