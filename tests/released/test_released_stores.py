@@ -12,6 +12,7 @@ import subprocess
 import sys
 import zlib
 from collections import Counter
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
@@ -43,6 +44,7 @@ WORKER_STORES = of_kind("workers")
 LITE_STORES = of_kind("lite")
 PACK_STORES = of_kind("packs")
 REFUSING_STORES = of_kind("refusing")
+FOLLOWED_STORES = of_kind("followed")
 TASK_STORES = [kept for kept, manifest in CONTENTS.items() if "ids" in manifest]
 # A message must become visible within this time on a busy machine, in seconds.
 PATIENCE = 60
@@ -207,7 +209,7 @@ def go_on(store: Store, manifest: dict[str, Any]) -> None:
 def test_there_are_stores_of_each_format() -> None:
     tested = STORES + JOB_STORES + PRESET_STORES + STEERED_STORES + TASK_STORES
     tested += BATCH_STORES + HISTORY_STORES + WORKER_STORES + LITE_STORES
-    tested += PACK_STORES + REFUSING_STORES
+    tested += PACK_STORES + REFUSING_STORES + FOLLOWED_STORES
     counts = Counter(path.parent.name for path in tested)
     assert counts == {
         "format-1": 7,
@@ -219,6 +221,7 @@ def test_there_are_stores_of_each_format() -> None:
         "format-4-9a6c58a": 25,
         "format-4-83ac274": 27,
         "format-4-7bd7394": 34,
+        "format-4-0e855c4": 38,
     }
 
 
@@ -362,6 +365,69 @@ def test_packs_and_compressed_messages_give_their_contents(kept: Path, tmp_path:
                 found = store.query_key("readings", told["keys"][0])
                 assert told["text"] * told["repeats"] in [message.text() for message in found]
         copy.verify()
+
+
+def check_found(found: Iterable[MessageView], expected: list[dict[str, Any]]) -> None:
+    assert [(it.topic, it.physical_offset, it.text(), it.tag, it.keys) for it in found] == [
+        (it["topic"], it["physical_offset"], it["text"].ljust(it["size"]), it["tag"], [it["key"]])
+        for it in expected
+    ]
+
+
+def check_searches(store: ReadableStore, copy: Copy) -> None:
+    """Checks the scans that jump by the block index, and the look-ups by key."""
+    log = copy.manifest["log"]
+    check_found(store.scan(), log)
+    for topic in ("images", "alarms", "readings", "drafts", "notes"):
+        expected = [told for told in log if told["topic"] == topic]
+        check_found(store.scan(topic=topic), expected)
+        check_found(store.scan(topic=topic, reverse=True), expected[::-1])
+    for tag in ("fire", "odd"):
+        check_found(store.scan(filter=tag), [told for told in log if told["tag"] == tag])
+    first, last = (log[index]["store_timestamp_ms"] for index in (70, -5))
+    in_span = [told for told in log if first <= told["store_timestamp_ms"] <= last]
+    check_found(store.scan(from_time=first, until_time=last), in_span)
+    for topic, key in (("readings", "sensor-3"), ("images", "image-100"), ("notes", "deleted-1")):
+        expected = [told for told in log if told["key"] == key]
+        check_found(store.scan(topic=topic, key=key), expected)
+        if copy.has_queues:
+            check_found(store.query_key(topic, key), expected)
+
+
+@pytest.mark.parametrize("where", ["original", "copy"])
+@pytest.mark.parametrize("kept", FOLLOWED_STORES, ids=name_of)
+def test_followers_continue_and_indexes_find_each_message(
+    kept: Path, where: str, tmp_path: Path
+) -> None:
+    copy = Copy(kept, tmp_path)
+    manifest = copy.manifest
+    if where == "original":
+        pass_for_the_original(copy.path)
+    before = copy.files()
+    copy.verify()
+    with Store.open_reader(copy.path, **copy.options) as reader:
+        check_searches(reader, copy)
+    assert copy.files() == before
+    with copy.open() as store:
+        report = store.recovery_report
+        assert report.clean_stop == (manifest["closed"] == "clean shutdown")
+        assert (report.damage, report.end_offset) == (None, manifest["max_offset"])
+        check_searches(store, copy)
+        for follower in manifest["followers"]:
+            topic = follower["topic"]
+            wanted = [told for told in manifest["log"] if topic in (None, told["topic"])]
+            with store.scan(name=follower["name"], topic=topic) as scan:
+                check_found(scan, wanted[follower["committed"] :])
+                scan.commit()
+        for topic, end in manifest["deleted_queue_ends"].items():
+            assert topic not in store.topics()
+            assert store.next_queue_offset(topic, 0) == end
+        store.append("readings", "one more")
+    copy.verify()
+    with Store.open_reader(copy.path, **copy.options) as reader:
+        for follower in manifest["followers"]:
+            with reader.scan(name=follower["name"], topic=follower["topic"]) as scan:
+                assert [message.text() for message in scan] == ["one more"]
 
 
 @pytest.mark.parametrize("kept", REFUSING_STORES, ids=name_of)
