@@ -67,7 +67,7 @@ pub use crate::commit_log::old_damage::with_damaged_bodies;
 pub use crate::commit_log::presence::check_none_lost;
 pub use crate::commit_log::recover::durable_is_missing;
 
-// Follows a log that grows.
+// Finds the end of a log that grows.
 pub use crate::commit_log::ScanEnd;
 pub use crate::read::{
     DurableHere, DurableThere, KnownEnds, LEAST_PAUSE, LastRefresh, MAX_PAUSE, SyncingEnd,

@@ -257,7 +257,7 @@ impl Jobs {
             return Ok(());
         }
         let Some(offsets) = self.delay_offsets()? else { return Ok(()) };
-        self.with_open(&mut state, |open| open.table.take_offsets(&offsets))
+        self.with_open(&mut state, &mut |open| open.table.take_offsets(&offsets))
     }
 
     /// What `delayOffset.json` says about this log. `None` if the log has had no delay level.
@@ -284,21 +284,17 @@ impl Jobs {
     /// Calls `work` under the lock, when the table has all records of the log. If the files turn
     /// out to be damaged, calls it again with a rebuilt table.
     pub(crate) fn with<T>(&self, mut work: impl FnMut(&mut Table) -> Result<T>) -> Result<T> {
-        self.with_open(&mut self.state.lock(), |open| work(&mut open.table))
-    }
-
-    fn with_open<T>(
-        &self,
-        state: &mut State,
-        mut work: impl FnMut(&mut OpenTable) -> Result<T>,
-    ) -> Result<T> {
         let mut outcome = None;
-        self.attempt(state, &mut |open| work(open).map(|value| outcome = Some(value)))?;
-        outcome.ok_or_else(|| Error::new(Status::Internal, "work on the job table has no result"))
+        self.with_table(&mut |table| work(table).map(|value| outcome = Some(value)))?;
+        outcome.ok_or_else(no_outcome)
     }
 
     /// This is not generic, so that it is compiled once.
-    fn attempt(
+    fn with_table(&self, work: &mut dyn FnMut(&mut Table) -> Result<()>) -> Result<()> {
+        self.with_open(&mut self.state.lock(), &mut |open| work(&mut open.table))
+    }
+
+    fn with_open(
         &self,
         state: &mut State,
         work: &mut dyn FnMut(&mut OpenTable) -> Result<()>,
@@ -445,7 +441,11 @@ impl Jobs {
         if state.is_closed || is_slave && state.open.is_none() {
             return Ok(false);
         }
-        self.with_open(&mut state, |open| self.save(open, SAVE_AFTER_BYTES))
+        let mut is_unfinished = false;
+        self.with_open(&mut state, &mut |open| {
+            self.save(open, SAVE_AFTER_BYTES).map(|again| is_unfinished = again)
+        })?;
+        Ok(is_unfinished)
     }
 
     /// Saves the table, and then calls `last` with it. Call this when the log is durable to its
@@ -457,7 +457,7 @@ impl Jobs {
         if !is_used || is_slave && state.open.is_none() {
             return Ok(());
         }
-        self.with_open(&mut state, |open| {
+        self.with_open(&mut state, &mut |open| {
             open.staged = None;
             let log_min = open.log_min;
             let steps = if open.table.has_room_to_flush() { usize::MAX } else { 0 };
@@ -508,4 +508,8 @@ impl Jobs {
         }
         Ok(staged.is_some())
     }
+}
+
+fn no_outcome() -> Error {
+    Error::new(Status::Internal, "work on the job table has no result")
 }

@@ -97,7 +97,18 @@ impl StoreReader {
         follows_ids: bool,
         work: impl Fn(JobSource<'_>) -> Result<T>,
     ) -> Result<T> {
-        let mut found = Ok(T::default());
+        let mut outcome = T::default();
+        self.repeat_with_jobs(follows_ids, &mut |jobs| work(jobs).map(|found| outcome = found))?;
+        Ok(outcome)
+    }
+
+    /// This is not generic, so that it is compiled once.
+    fn repeat_with_jobs(
+        &self,
+        follows_ids: bool,
+        work: &mut dyn FnMut(JobSource<'_>) -> Result<()>,
+    ) -> Result<()> {
+        let mut found = Ok(());
         for _ in 0..MAX_COUNTS {
             self.log_now()?;
             let log_min = self.min_offset();
@@ -109,7 +120,7 @@ impl StoreReader {
             let files_end = reader.files_end()?;
             reader.clock = Arc::clone(&self.clock);
             reader.boot_id = self.boot_id;
-            found = self.work_on(&reader, follows_ids, &work);
+            found = self.work_on(&reader, follows_ids, work);
             // Otherwise the list of the files could be some milliseconds old.
             self.watched.list_now();
             // Retention removes the files of queues after those of the log.
@@ -124,12 +135,12 @@ impl StoreReader {
         found
     }
 
-    fn work_on<T>(
+    fn work_on(
         &self,
         reader: &LogReader,
         follows_ids: bool,
-        work: impl Fn(JobSource<'_>) -> Result<T>,
-    ) -> Result<T> {
+        work: &mut dyn FnMut(JobSource<'_>) -> Result<()>,
+    ) -> Result<()> {
         // Read this before the queues. They then have all messages up to this offset.
         let dispatched = reader.dispatched_offset()?.get();
         let jobs = &mut schedule_of(reader, dispatched, |_| true)?.jobs;

@@ -140,22 +140,22 @@ impl Cleaner {
     pub(crate) fn remove_expired(&self) -> Result<RemovedFiles> {
         if self.parts.rules.keeps_jobs {
             self.state.lock().estimate.forget();
-            return self.remove_finished(|_| false);
+            return self.remove_finished(&|_| false);
         }
         let is_due = |state: &mut _, oldest: &Oldest| {
             Ok(self.is_behind_followers(&oldest[0])? || self.is_due(state, oldest, Pass::Round))
         };
-        self.remove_while(is_due, |_| false)
+        self.remove_while(is_due, &|_| false)
     }
 
     /// Removes the files that end at or before a physical offset.
     pub(crate) fn remove_before(&self, offset: u64) -> Result<RemovedFiles> {
-        self.remove_while(|_, [oldest, _]| Ok(oldest.end() <= offset), |_| false)
+        self.remove_while(|_, [oldest, _]| Ok(oldest.end() <= offset), &|_| false)
     }
 
     /// Like [`Self::remove_before`], but a file stays until all names have passed it.
     pub(crate) fn remove_consumed_before(&self, offset: u64) -> Result<RemovedFiles> {
-        self.remove_while(|_, [oldest, _]| self.is_consumed(oldest, offset), |_| false)
+        self.remove_while(|_, [oldest, _]| self.is_consumed(oldest, offset), &|_| false)
     }
 
     /// Whether a file ends at or before a physical offset, and no name needs it.
@@ -182,7 +182,7 @@ impl Cleaner {
     fn remove_while(
         &self,
         wanted: impl Fn(&mut CleanerState, &Oldest) -> Result<bool>,
-        is_enough: impl Fn(RemovedFiles) -> bool,
+        is_enough: &dyn Fn(RemovedFiles) -> bool,
     ) -> Result<RemovedFiles> {
         let has_waited = std::mem::take(&mut self.state.lock().waits_for_master);
         if has_waited && !self.follows_master() {
@@ -213,11 +213,11 @@ impl Cleaner {
                 Removal::Blocked(reason) => Ok(self.keep(&oldest[0], &reason)),
             }
         };
-        self.remove_released(release, is_enough)
+        self.remove_released(&release, is_enough)
     }
 
     /// Removes the files that the rule `jobs` releases.
-    fn remove_finished(&self, is_enough: impl Fn(RemovedFiles) -> bool) -> Result<RemovedFiles> {
+    fn remove_finished(&self, is_enough: &dyn Fn(RemovedFiles) -> bool) -> Result<RemovedFiles> {
         if self.follows_master() {
             let released = self.released_by_master();
             return self
@@ -231,7 +231,7 @@ impl Cleaner {
                 _ => Ok(false),
             };
         self.make_room();
-        let removed = self.remove_released(release, is_enough);
+        let removed = self.remove_released(&release, is_enough);
         if let Some(space) = self.space_for_moves()
             && self.check_open().is_ok()
         {
@@ -358,15 +358,15 @@ impl Cleaner {
     /// returns true after one. `release` also gets the end of the log when this call began.
     fn remove_released(
         &self,
-        release: impl Fn(&mut CleanerState, &Oldest, u64) -> Result<bool>,
-        is_enough: impl Fn(RemovedFiles) -> bool,
+        release: &dyn Fn(&mut CleanerState, &Oldest, u64) -> Result<bool>,
+        is_enough: &dyn Fn(RemovedFiles) -> bool,
     ) -> Result<RemovedFiles> {
         self.check_open()?;
         let mut removed = RemovedFiles::default();
         // Copies can make further files due. They are left to the next call, so that this one ends.
         let end = self.parts.writer.log.files().published();
         let outcome = loop {
-            match self.remove_oldest(|state, oldest| release(state, oldest, end)) {
+            match self.remove_oldest(&|state, oldest| release(state, oldest, end)) {
                 Ok(0) => break Ok(()),
                 Ok(bytes) => {
                     removed.files += 1;
@@ -480,7 +480,7 @@ impl Cleaner {
             self.catch_up()?;
         }
         if rules.keeps_jobs {
-            return self.remove_finished(is_enough);
+            return self.remove_finished(&is_enough);
         }
         let is_wanted = |state: &mut _, oldest: &Oldest| {
             // A slave has the time until the next round to copy a burst of appends.
@@ -489,7 +489,7 @@ impl Cleaner {
                 && (self.is_behind_followers(&oldest[0])?
                     || self.is_due_now(pressure.get(), state, oldest, pass)))
         };
-        self.remove_while(is_wanted, is_enough)
+        self.remove_while(is_wanted, &is_enough)
     }
 
     /// Syncs and dispatches the log, unless all files but the newest are durable and dispatched.
@@ -545,7 +545,7 @@ impl Cleaner {
     /// Removes the oldest file if `release` returns true. Returns its size, or 0.
     fn remove_oldest(
         &self,
-        release: impl Fn(&mut CleanerState, &Oldest) -> Result<bool>,
+        release: &dyn Fn(&mut CleanerState, &Oldest) -> Result<bool>,
     ) -> Result<u64> {
         let mut state = self.state.lock();
         self.check_open()?;

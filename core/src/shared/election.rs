@@ -8,7 +8,7 @@ use super::leader::calls::{Calls, Outcome};
 use super::leader::service::Service;
 use super::leader::{Leader, NotLeading};
 use super::settings::OwnOptions;
-use super::transport::{CHECK_EVERY, Frame, Limit, Line, NoAnswer, Session, Wire};
+use super::transport::{CHECK_EVERY, EncodedAnswer, Frame, Limit, Line, NoAnswer, Session, Wire};
 use crate::files::lock::{LockOwner, in_use, lock_owner};
 use crate::opening::Environment;
 use crate::options::StoreOptions;
@@ -274,29 +274,56 @@ impl Calls for Asking<'_> {
         local: &dyn Fn(&Service) -> Result<T>,
         request: &dyn Fn(&mut Frame),
     ) -> Result<Outcome<T>> {
+        let service = match self.send_unless_leading(request)? {
+            Route::Sent(Outcome::Answered(answer)) => {
+                return answer.decode().map(Outcome::Answered);
+            }
+            Route::Sent(Outcome::Lost) => return Ok(Outcome::Lost),
+            Route::Local(service) => service,
+        };
+        let answer = local(service);
+        if self.is_lost(service, answer.as_ref().err())? {
+            return Ok(Outcome::Lost);
+        }
+        answer.map(Outcome::Answered)
+    }
+}
+
+/// Where a call is answered.
+enum Route<'e> {
+    Sent(Outcome<EncodedAnswer>),
+    Local(&'e Service),
+}
+
+/// The steps of a call that do not depend on its type, so that they are compiled once.
+impl Asking<'_> {
+    fn send_unless_leading(&self, request: &dyn Fn(&mut Frame)) -> Result<Route<'_>> {
         let Self { election, limit } = *self;
         let send = || {
             let mut frame = Frame::new();
             request(&mut frame);
             election.session.ask(Line::Calls, &mut frame, limit)
         };
-        let service = loop {
+        loop {
             if let Some(service) = election.service() {
-                break service;
+                return Ok(Route::Local(service));
             }
             if let Some(outcome) = election.send(limit, send)? {
-                return Ok(outcome);
+                return Ok(Route::Sent(outcome));
             }
-        };
-        let answer = local(service);
-        // An engine that is being closed may have done the work only in part.
-        let is_void = service.has_resigned() && answer.as_ref().err().is_none_or(is_of_resignation)
-            || answer.as_ref().is_err_and(|error| error.status() == Status::Fenced);
-        if is_void {
-            election.connect_or_lead(limit).map(|()| Outcome::Lost)
-        } else {
-            answer.map(Outcome::Answered)
         }
+    }
+
+    /// Whether the answer of this process's own engine does not count. If so, this waits for the
+    /// next leader.
+    fn is_lost(&self, service: &Service, error: Option<&Error>) -> Result<bool> {
+        // An engine that is being closed may have done the work only in part.
+        let is_lost = service.has_resigned() && error.is_none_or(is_of_resignation)
+            || error.is_some_and(|error| error.status() == Status::Fenced);
+        if is_lost {
+            self.election.connect_or_lead(self.limit)?;
+        }
+        Ok(is_lost)
     }
 }
 

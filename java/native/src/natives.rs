@@ -15,7 +15,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairnlog::bindings::OverdueCall;
+use cairnlog::bindings::{Input, OverdueCall};
 use jni::objects::{JByteArray, JClass};
 use jni::sys::{JNI_ERR, JNI_VERSION_1_8, jboolean, jint, jlong};
 use jni::{Env, EnvUnowned, JavaVM, NativeMethod, jni_str};
@@ -211,7 +211,7 @@ const NATIVES: &[Entry] = &[
     },
     native! {
         store_check_size(store: StoreHandle, is_batch: jboolean, bytes: jint) {
-            let input = if is_batch { cairnlog::bindings::Input::Batch } else { cairnlog::bindings::Input::Body };
+            let input = if is_batch { Input::Batch } else { Input::Body };
             store.writer()?.check_growth(input, 0..bytes.unsigned_abs() as usize)?
         }
     },

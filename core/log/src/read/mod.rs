@@ -43,6 +43,7 @@ use crate::append::Pending;
 use crate::files::mapped::{MappedFileQueue, QueuePaths};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::RemoteWriter;
+use crate::runtime::opaque::opaque_debug;
 use crate::sys::sync::Mutex;
 
 /// Follows a log that another process writes. It notices new data only when a caller looks.
@@ -85,7 +86,7 @@ pub struct WatchedLog {
 }
 
 /// What the leader of a shared store has told about its log.
-pub trait KnownEnds: std::fmt::Debug + Send + Sync {
+pub trait KnownEnds: Send + Sync {
     /// The log extends at least to this physical offset.
     fn known_end(&self) -> u64;
 
@@ -95,3 +96,5 @@ pub trait KnownEnds: std::fmt::Debug + Send + Sync {
     /// See [`ReadableLog::begin_sync_for_tails`].
     fn begin_sync_for_tails(&self) -> Result<Pending>;
 }
+
+opaque_debug!(KnownEnds);

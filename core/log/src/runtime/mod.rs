@@ -4,6 +4,7 @@ pub mod diagnostics;
 pub mod error;
 pub mod fence;
 pub mod metrics;
+pub mod opaque;
 pub mod paths;
 pub mod periodic;
 pub mod pool;

@@ -152,15 +152,16 @@ impl ServiceThread {
         body: impl FnOnce(&Signal) + Send + 'static,
         on_panic: impl FnOnce(String) + Send + 'static,
     ) -> Result<Self> {
-        Self::start_with(Builder::new(), name, signal, body, on_panic)
+        Self::start_boxed(Builder::new(), name, signal, Box::new(body), Box::new(on_panic))
     }
 
-    fn start_with(
+    /// This is not generic, so that it is compiled once.
+    fn start_boxed(
         thread: Builder,
         name: &str,
         signal: Arc<Signal>,
-        body: impl FnOnce(&Signal) + Send + 'static,
-        on_panic: impl FnOnce(String) + Send + 'static,
+        body: Box<dyn FnOnce(&Signal) + Send>,
+        on_panic: Box<dyn FnOnce(String) + Send>,
     ) -> Result<Self> {
         let shared = Arc::clone(&signal);
         let run = move || {
@@ -168,17 +169,7 @@ impl ServiceThread {
                 on_panic(message);
             }
         };
-        Self::spawn(thread, name, signal, Box::new(run))
-    }
-
-    /// This is not generic, so that it is compiled once.
-    fn spawn(
-        thread: Builder,
-        name: &str,
-        signal: Arc<Signal>,
-        run: Box<dyn FnOnce() + Send>,
-    ) -> Result<Self> {
-        let thread = spawn(thread, name, run)?;
+        let thread = spawn(thread, name, Box::new(run))?;
         let id = thread.thread().id();
         let thread = Mutex::new(Some(thread));
         Ok(Self { signal, id, thread, origin: Origin::here() })
@@ -198,7 +189,7 @@ impl ServiceThread {
             body(signal);
         };
         let thread = Builder::new().stack_size(ordinary_stack_bytes());
-        Self::start_with(thread, name, signal, body, on_panic)
+        Self::start_boxed(thread, name, signal, Box::new(body), Box::new(on_panic))
     }
 
     pub fn wakeup(&self) {

@@ -111,7 +111,7 @@ impl Layout {
 
     /// `None` unless the text is a layout whose parts agree.
     fn decode(text: &str) -> Option<Self> {
-        let fields: Value = serde_json::from_str(text).ok()?;
+        let fields: Value = serde_json::from_slice(text.as_bytes()).ok()?;
         let share = |(master, it): (&String, &Value)| {
             Some((master.clone(), Share::of(it["cluster"].as_str()?, it)))
         };

@@ -112,7 +112,7 @@ impl Job {
     }
 
     pub(super) fn decode(text: &str) -> Option<Self> {
-        let fields: Value = serde_json::from_str(text).ok()?;
+        let fields: Value = serde_json::from_slice(text.as_bytes()).ok()?;
         let text = |value: &Value| value.as_str().map(str::to_owned);
         let small = |name| i32::try_from(fields[name].as_i64()?).ok();
         let pair = |it: &Value| text(&it[0]).zip(text(&it[1]));

@@ -226,7 +226,7 @@ impl JobSource<'_> {
                     continue;
                 }
                 let messages = contents.messages(topic, queue_id, without([range], &consumed.done));
-                self.for_each(messages, |message, is_revoked| {
+                self.for_each(messages, &mut |message, is_revoked| {
                     let is_running = !is_dead && consumed.is_running(message.queue_offset().get());
                     // A job that is revoked while it runs still finishes.
                     if is_running || !is_revoked {
@@ -307,7 +307,7 @@ impl JobSource<'_> {
         let Timed { counts: mut scheduled, retries } = timed;
         // A record that cannot be read is never delivered.
         let retries = retries.into_iter().filter_map(|offset| find_at(self.log, offset)).map(Ok);
-        self.for_each(retries, |message, is_revoked| {
+        self.for_each(retries, &mut |message, is_revoked| {
             let topic = message.property(PROPERTY_REAL_TOPIC).unwrap_or_default();
             let group = group_of_retries(&topic);
             match group.and_then(|group| Some((group, groups.get_mut(group)?))) {
@@ -328,7 +328,7 @@ impl JobSource<'_> {
     pub(super) fn for_each(
         &self,
         mut messages: impl Iterator<Item = Result<MessageView>>,
-        mut visit: impl FnMut(&MessageView, bool) -> Result<()>,
+        visit: &mut dyn FnMut(&MessageView, bool) -> Result<()>,
     ) -> Result<()> {
         loop {
             let mut some = messages.by_ref().take(RECORDS_AT_ONCE).collect::<Result<Vec<_>>>()?;

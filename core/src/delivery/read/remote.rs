@@ -10,12 +10,13 @@ use cairnlog_log::internals::SyncingEnd;
 
 use super::{QueueBatch, ReadRequest, Reading, TailRules, TimeBoundary, WaitFuture, poll_any};
 use crate::runtime::error::Result;
+use crate::runtime::opaque::opaque_debug;
 use crate::runtime::watermark::Watermark;
 use crate::types::offset::QueueOffset;
 use crate::types::status::ReadOutcome;
 
 /// Methods without a text are those of [`ReadableStore`](crate::ReadableStore).
-pub(crate) trait RemoteQueues: std::fmt::Debug + Send + Sync {
+pub(crate) trait RemoteQueues: Send + Sync {
     fn check(&self) -> Result<()>;
     fn is_closed(&self) -> bool;
     /// Whether the name servers list the topic now. Other calls would wait for the first broker.
@@ -46,6 +47,8 @@ pub(crate) trait RemoteQueues: std::fmt::Debug + Send + Sync {
     /// Rises at least when the topic gets a queue.
     fn routes_changed(&self, topic: &str) -> Arc<Watermark>;
 }
+
+opaque_debug!(RemoteQueues);
 
 /// The queues of a directory or of a cluster.
 #[derive(Debug, Clone)]

@@ -1,4 +1,4 @@
-//! Remembers the keys at the end of the log that the key index lacks, so that a reader reads
+//! Remembers the keys at the end of the log that the key index lacks, so that a reader scans
 //! these records only once.
 //!
 //! Without an index, this part is the whole log. So a long part is read backwards, only as far as a

@@ -82,12 +82,17 @@ impl WatchedStore {
         self: &Arc<Self>,
         is_there: impl Fn() -> bool + Send + 'static,
     ) -> Result<WaitFuture> {
+        self.wait_boxed(Box::new(is_there))
+    }
+
+    /// This is not generic, so that it is compiled once.
+    fn wait_boxed(self: &Arc<Self>, is_there: Box<dyn Fn() -> bool + Send>) -> Result<WaitFuture> {
         let mark = Arc::<Watermark>::default();
         if is_there() {
             mark.advance(1);
             return Ok(WaitFuture::new(mark, 1));
         }
-        let awaited = Awaited { mark: Arc::downgrade(&mark), is_there: Box::new(is_there) };
+        let awaited = Awaited { mark: Arc::downgrade(&mark), is_there };
         let mut state = self.poller.state.lock();
         if self.is_closed() {
             mark.close();

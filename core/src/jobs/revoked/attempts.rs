@@ -42,7 +42,8 @@ pub(in crate::jobs) struct RunningAttempts {
 
 impl RunningAttempts {
     fn of(control: &MessageView) -> Option<Self> {
-        let (messages, key) = serde_json::from_str(&control.property(PROPERTY_RUNNING)?).ok()?;
+        let (messages, key) =
+            serde_json::from_slice(control.property(PROPERTY_RUNNING)?.as_bytes()).ok()?;
         Some(Self { messages, key })
     }
 

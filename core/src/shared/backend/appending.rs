@@ -208,7 +208,7 @@ impl Shared {
                     is_durable = false;
                     let first = sending.first;
                     let count = next.count();
-                    self.view.look_up(since, limit, |record| {
+                    self.view.look_up(since, limit, &mut |record| {
                         first
                             .index_of(record, count)
                             .inspect(|index| sending.set_result(*index, record.append_result()));

@@ -37,7 +37,7 @@ impl Shared {
                 break count;
             }
             // Each job that counts has one record with the mark and the flag 0.
-            since = self.view.look_up(since, Limit::NONE, |record| {
+            since = self.view.look_up(since, Limit::NONE, &mut |record| {
                 found += u64::from(record.flag() == 0 && sender.index_of(record, 1).is_some());
             })?;
         };

@@ -35,7 +35,7 @@ impl Shared {
             if let Outcome::Answered(has_waited) = run(sender)? {
                 return Ok(has_waited);
             }
-            since = self.view.look_up(since, Limit::NONE, |record| {
+            since = self.view.look_up(since, Limit::NONE, &mut |record| {
                 is_done |= sender.index_of(record, 1).is_some();
             })?;
         }

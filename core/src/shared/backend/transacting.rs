@@ -52,7 +52,7 @@ impl Shared {
         };
         let mut committed = None;
         let mut has_ends = false;
-        self.view.look_up(since, Limit::NONE, |record| {
+        self.view.look_up(since, Limit::NONE, &mut |record| {
             committed = committed.or_else(|| is_commit(record).then(|| record.append_result()));
             has_ends |= record.topic() == OP_TOPIC;
         })?;

@@ -217,7 +217,7 @@ impl LogView {
         &self,
         since: u64,
         limit: Limit,
-        mut visit: impl FnMut(&RecordView<'_>),
+        visit: &mut dyn FnMut(&RecordView<'_>),
     ) -> Result<u64> {
         let end = self.positions(limit)?.end.get();
         let unknown = |why: &dyn std::fmt::Display| {

@@ -1,7 +1,7 @@
 //! The leader's engine, as all processes of the store use it, including the leader itself.
 //!
-//! `calls.rs` lists the calls. Each goes to one of the parts that the methods of [`Service`] return,
-//! or to one in `log_calls.rs` or `job_calls.rs`.
+//! `calls.rs` lists the calls. Each goes to one of the parts that the methods of [`Service`]
+//! return, or to one in `log_calls.rs` or `job_calls.rs`.
 
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -36,4 +36,4 @@ pub(super) use leader_wait::{Limit, milliseconds};
 pub(super) use link::{CHECK_EVERY, Link};
 pub(super) use server::{Reply, Serve, Server};
 pub(super) use session::{NoAnswer, Session, new_id};
-pub(super) use wire::{Fields, Frame, Wire, malformed, structs};
+pub(super) use wire::{EncodedAnswer, Fields, Frame, Wire, malformed, structs};

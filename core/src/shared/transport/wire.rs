@@ -109,6 +109,25 @@ pub(crate) trait Wire<'a>: Sized {
     fn take(fields: &mut Fields<'a>) -> Result<Self>;
 }
 
+/// The rest of a frame. Code that only passes an answer on uses it, and so needs no type parameter.
+pub(crate) struct EncodedAnswer(Vec<u8>);
+
+impl EncodedAnswer {
+    pub(crate) fn decode<T: for<'a> Wire<'a>>(&self) -> Result<T> {
+        Fields(&self.0).take()
+    }
+}
+
+impl Wire<'_> for EncodedAnswer {
+    fn put(&self, frame: &mut Frame) {
+        frame.extend(&self.0);
+    }
+
+    fn take(fields: &mut Fields<'_>) -> Result<Self> {
+        Ok(Self(std::mem::take(&mut fields.0).to_vec()))
+    }
+}
+
 macro_rules! numbers {
     ($($type:ty)*) => {$(
         impl Wire<'_> for $type {

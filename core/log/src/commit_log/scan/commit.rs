@@ -4,17 +4,20 @@ use std::sync::Arc;
 
 use super::Scan;
 use crate::runtime::error::{Error, Result};
+use crate::runtime::opaque::opaque_debug;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
 /// The name of a scan. It is held until this is dropped, or its store is closed.
-pub trait SavePosition: std::fmt::Debug + Send + Sync {
+pub trait SavePosition: Send + Sync {
     /// Makes an offset of the scan durable as the position of the name.
     fn commit(&self, offset: PhysicalOffset) -> Result<()>;
 
     /// Lets another scan have the name. Later commits fail.
     fn release(&self);
 }
+
+opaque_debug!(SavePosition);
 
 impl Scan {
     /// Saves the position of a scan with a [name](crate::ScanOptions::name), and syncs it. The next

@@ -11,13 +11,14 @@ use crate::files::codec::RecordView;
 use crate::files::codec::record::{RecordLayout, sys_flag};
 use crate::files::config::deleted::{DeletedTopics, length_bit};
 use crate::runtime::error::Result;
+use crate::runtime::opaque::opaque_debug;
 use crate::types::names::{LEAST_INTERNAL_TOPIC_BYTES, is_internal_topic};
 
 /// The system flag that the transaction types "prepared" and "rollback" have, and no other.
 const UNQUEUED: i32 = sys_flag::TRANSACTION_ROLLBACK & !sys_flag::TRANSACTION_COMMIT;
 
 /// Knows which topics of a store are deleted.
-pub trait Deletions: std::fmt::Debug + Send + Sync {
+pub trait Deletions: Send + Sync {
     /// Includes each deletion that has returned.
     fn now(&self) -> Arc<DeletedTopics>;
 
@@ -26,6 +27,8 @@ pub trait Deletions: std::fmt::Debug + Send + Sync {
         self.now()
     }
 }
+
+opaque_debug!(Deletions);
 
 /// Fails unless a tail at a physical offset may leave out the messages of the deleted topics.
 type CheckDeleted = dyn FnMut(&DeletedTopics, u64) -> Result<()> + Send + Sync;

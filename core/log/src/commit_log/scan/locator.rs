@@ -1,5 +1,6 @@
 //! What a scan asks of an index.
 
+use crate::runtime::opaque::opaque_debug;
 use std::ops::Range;
 
 /// The credit from which a scan asks a locator that has no rule of its own.
@@ -14,7 +15,7 @@ pub(crate) const LEAST_CREDIT_BYTES: u64 = 2 << 10;
 /// What a locator leaves out has no wanted record, and no damage that can have been one. The scan
 /// asks only for ranges in files that the log has. It can pass a part unread, if another locator
 /// leaves that out.
-pub trait Locator: std::fmt::Debug + Send + Sync {
+pub trait Locator: Send + Sync {
     /// Whether the scan shall ask for this range now. If not, it reads a little, and calls this
     /// again.
     ///
@@ -37,6 +38,8 @@ pub trait Locator: std::fmt::Debug + Send + Sync {
     /// ends before the end of the range.
     fn last_in(&mut self, range: Range<u64>) -> Range<u64>;
 }
+
+opaque_debug!(Locator);
 
 /// The direction of a scan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -44,6 +44,7 @@ use crate::files::codec::pack::may_be_packed;
 use crate::files::codec::record::{CrcCheck, RecordLayout};
 use crate::files::mapped::{MappedFileQueue, Pin, Progress};
 use crate::runtime::error::{Error, Result};
+use crate::runtime::opaque::opaque_debug;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
@@ -56,7 +57,7 @@ pub(crate) struct ScanContext {
 
 /// Decides where the log ends for a scan, if that is not simply the committed position of this
 /// process.
-pub trait ScanEnd: std::fmt::Debug + Send + Sync {
+pub trait ScanEnd: Send + Sync {
     /// Looks for new records, and moves the readable end of the log after them.
     fn update_end(&self);
     /// A physical offset at which a scan at `position` must stop, although more may be readable.
@@ -81,6 +82,8 @@ pub trait ScanEnd: std::fmt::Debug + Send + Sync {
         Ok(())
     }
 }
+
+opaque_debug!(ScanEnd);
 
 /// Decides whether a scan returns a record.
 #[derive(Clone)]

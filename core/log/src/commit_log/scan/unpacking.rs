@@ -15,6 +15,7 @@ use crate::files::codec::record::{CrcCheck, Parsed, RecordLayout, parse};
 use crate::files::codec::unpack::Pack;
 use crate::files::mapped::Pin;
 use crate::runtime::error::{Error, Result};
+use crate::runtime::opaque::opaque_debug;
 use crate::types::offset::PhysicalOffset;
 
 /// After a pack of this size, a call that reads ahead ends. So it holds one such pack at a time.
@@ -34,13 +35,15 @@ pub(crate) enum Unpack {
 }
 
 /// Decides which messages of a pack a scan returns.
-pub(crate) trait SelectPacked: std::fmt::Debug + Send + Sync {
+pub(crate) trait SelectPacked: Send + Sync {
     /// False if no message of a stored record is wanted.
     fn is_worth_unpacking(&self, stored: &RecordView<'_>) -> bool;
 
     /// Leaves selected the wanted messages of a record that is worth it.
     fn select_in(&self, stored: &RecordView<'_>, pack: &mut Pack);
 }
+
+opaque_debug!(SelectPacked);
 
 /// What a scan knows about packs.
 #[derive(Debug, Default)]

@@ -27,6 +27,7 @@ use crate::files::mapped::{
 use crate::files::space::SpaceAccount;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::fence::Fence;
+use crate::runtime::opaque::opaque_debug;
 use crate::runtime::pool::{Needs, Next, Service};
 use crate::runtime::running_time::RunningTime;
 use crate::runtime::service::{Signal, Wake};
@@ -66,7 +67,7 @@ const POPULATED_STEP_BYTES: u64 = 64 << 10;
 const MOST_POPULATED_CHECKS: u64 = 4;
 
 /// Stores how far the log can have been written, so that recovery need not read the rest.
-pub trait WriteLimit: std::fmt::Debug + Send + Sync {
+pub trait WriteLimit: Send + Sync {
     /// After this, the log may be written up to the physical offset `end`.
     fn raise(&self, end: u64) -> Result<()>;
     /// Begins to keep a limit, unless there is one. The log may be written up to `end` already.
@@ -75,12 +76,16 @@ pub trait WriteLimit: std::fmt::Debug + Send + Sync {
     fn remove(&self) -> Result<()>;
 }
 
+opaque_debug!(WriteLimit);
+
 /// Work for which no append waits. It is done in short steps.
-pub(crate) trait SpareWork: std::fmt::Debug + Send + Sync {
+pub(crate) trait SpareWork: Send + Sync {
     /// Takes a step, each time that the service wakes. `is_check` says that it has just made its
     /// checks. Returns whether another step is due at once.
     fn step(&self, is_check: bool) -> bool;
 }
+
+opaque_debug!(SpareWork);
 
 #[derive(Debug)]
 pub struct AllocateSettings {

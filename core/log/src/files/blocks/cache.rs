@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use super::entry::Anchor;
 use super::tree::{Node, Outline};
 use crate::collections::Sort;
+use crate::runtime::opaque::opaque_debug;
 use crate::sys::sync::Mutex;
 
 /// With more entries, the cache begins anew. They take 3 MiB.
@@ -21,10 +22,12 @@ const MAX_WALKED_FILES: usize = 8;
 const TRUST_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The writer of the index, in the process that appends.
-pub(crate) trait CatchUp: std::fmt::Debug + Send + Sync {
+pub(crate) trait CatchUp: Send + Sync {
     /// Writes the entries of the newest blocks, without a wait for its thread.
     fn catch_up(&self);
 }
+
+opaque_debug!(CatchUp);
 
 #[derive(Debug, Default)]
 pub(crate) struct Cache {

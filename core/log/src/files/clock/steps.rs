@@ -13,6 +13,7 @@ use std::sync::Arc;
 use super::Clock;
 use crate::files::mapped::MappedFileQueue;
 use crate::runtime::error::Result;
+use crate::runtime::opaque::opaque_debug;
 use crate::sys::sync::{Mutex, MutexGuard};
 
 /// The clock counts as set if it is off by at least this much. Reading both clocks is more exact.
@@ -49,9 +50,11 @@ pub struct KnownClock {
 }
 
 /// Keeps what is known about the clock where the next opening finds it.
-pub trait KeepClock: std::fmt::Debug + Send + Sync {
+pub trait KeepClock: Send + Sync {
     fn keep_clock(&self, known: KnownClock) -> Result<()>;
 }
+
+opaque_debug!(KeepClock);
 
 impl KnownClock {
     /// What is known when a store with this log is opened, and `self` is from its last opening.

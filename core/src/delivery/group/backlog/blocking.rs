@@ -25,7 +25,7 @@ impl JobSource<'_> {
             let contents = Contents::read(*self, Some(vec![topic.clone()]))?;
             let messages =
                 contents.messages(&topic, queue_id, Vec::from_iter(Some(first..first + 1)));
-            self.for_each(messages, |message, is_revoked| {
+            self.for_each(messages, &mut |message, is_revoked| {
                 let own = first_topic(group, &topic, message);
                 if !is_revoked && offsets.is_orderly(group, &own) {
                     found.push((own, first_id(&topic, message)));

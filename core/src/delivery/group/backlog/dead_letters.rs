@@ -73,8 +73,8 @@ impl<'a> DeadLetters<'a> {
     /// many records the topic ever had.
     fn for_each(
         &self,
-        positions: &impl Positions,
-        mut visit: impl FnMut(&MessageView, bool) -> Result<()>,
+        positions: &dyn Positions,
+        visit: &mut dyn FnMut(&MessageView, bool) -> Result<()>,
     ) -> Result<u64> {
         let mut contents = Contents::read(self.source, Some(vec![self.topic.clone()]))?;
         let done = |(id, _)| (id, positions.consumed(self.group, &self.topic, id).done);
@@ -84,7 +84,7 @@ impl<'a> DeadLetters<'a> {
         for (queue_id, range) in contents.ranges(&self.topic) {
             let done = done.iter().find(|(id, _)| *id == queue_id).map_or(&[][..], |it| &it.1);
             let letters = contents.messages(&self.topic, queue_id, without([range], done));
-            self.source.for_each(letters, &mut visit)?;
+            self.source.for_each(letters, visit)?;
         }
         Ok(contents.ranges(&self.topic).map(|(_, range)| range.end).sum())
     }
@@ -92,10 +92,10 @@ impl<'a> DeadLetters<'a> {
     /// The dead letters in the order of their queue, each with its job's id and first topic.
     pub(crate) fn list(
         &self,
-        positions: &impl Positions,
+        positions: &dyn Positions,
     ) -> Result<Vec<(String, String, MessageView)>> {
         let mut letters = Vec::new();
-        self.for_each(positions, |letter, is_purged| {
+        self.for_each(positions, &mut |letter, is_purged| {
             if !is_purged {
                 let topic = first_topic(self.group, &self.topic, letter);
                 letters.push((first_id(&self.topic, letter), topic, letter.clone()));
@@ -108,7 +108,7 @@ impl<'a> DeadLetters<'a> {
     /// A number that grows by one with each dead letter that is retried or deleted.
     pub(crate) fn passed(&self, groups: &Groups) -> Result<u64> {
         let mut left = 0;
-        let all = self.for_each(&groups, |_, is_purged| {
+        let all = self.for_each(&groups, &mut |_, is_purged| {
             left += u64::from(!is_purged);
             Ok(())
         })?;
@@ -118,7 +118,7 @@ impl<'a> DeadLetters<'a> {
     pub(crate) fn count(&self, groups: &Groups, which: Which<'_>) -> Result<u64> {
         let is_meant = self.matcher(which)?;
         let mut count = 0;
-        self.for_each(&groups, |letter, is_purged| {
+        self.for_each(&groups, &mut |letter, is_purged| {
             count += u64::from(!is_purged && is_meant(letter));
             Ok(())
         })?;
@@ -189,7 +189,7 @@ impl<'a> DeadLetters<'a> {
         let is_meant = self.matcher(which)?;
         let mut count = 0;
         let mut bytes = 0;
-        self.for_each(&groups, |letter, is_purged| {
+        self.for_each(&groups, &mut |letter, is_purged| {
             if !is_purged && is_meant(letter) {
                 count += 1;
                 bytes += u64::from(letter.record().size_bytes());
@@ -211,7 +211,7 @@ impl<'a> DeadLetters<'a> {
         // The messages of an inner batch share their id.
         let name_of = |letter: &MessageView| (Identity::of(&letter.record()).id, letter.body_crc());
         let mut names = OrderedSet::new();
-        other.for_each(&groups, |letter, is_purged| {
+        other.for_each(&groups, &mut |letter, is_purged| {
             names.extend((!is_purged).then(|| name_of(letter)));
             Ok(())
         })?;
@@ -230,7 +230,7 @@ impl<'a> DeadLetters<'a> {
     ) -> Result<u64> {
         let is_meant = self.matcher(which)?;
         let mut count = 0;
-        self.for_each(&groups, |letter, is_purged| {
+        self.for_each(&groups, &mut |letter, is_purged| {
             if !is_meant(letter) {
                 return Ok(());
             }

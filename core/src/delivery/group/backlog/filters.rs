@@ -39,7 +39,7 @@ impl Selection<'_> {
     pub(crate) fn count_by_filter(
         &self,
         source: JobSource<'_>,
-        positions: &impl Positions,
+        positions: &dyn Positions,
         filters: &[GroupFilter],
     ) -> Result<Vec<FilterBacklog>> {
         let mut counts = vec![FilterBacklog::default(); filters.len()];

@@ -119,7 +119,7 @@ impl JobSource<'_> {
     pub(crate) fn page(
         &self,
         selection: Selection<'_>,
-        positions: &impl Positions,
+        positions: &dyn Positions,
         cursor: Option<&str>,
         limit: u32,
     ) -> Result<LocatedPage> {
@@ -143,7 +143,7 @@ impl JobSource<'_> {
     fn fill_from_queues(
         &self,
         selection: Selection<'_>,
-        positions: &impl Positions,
+        positions: &dyn Positions,
         from: u64,
         page: &mut Filling,
     ) -> Result<Option<Cursor>> {
@@ -243,7 +243,7 @@ impl JobSource<'_> {
     /// A job whose record is in a queue.
     fn locate(
         &self,
-        positions: &impl Positions,
+        positions: &dyn Positions,
         group: &str,
         message: &MessageView,
         state: JobState,
@@ -268,7 +268,7 @@ impl JobSource<'_> {
     /// The job with an id in a group, unless it is unknown. The table must know the groups.
     pub(crate) fn job(
         &self,
-        positions: &impl Positions,
+        positions: &dyn Positions,
         group: &str,
         id: &str,
     ) -> Result<Option<Located>> {

@@ -37,9 +37,9 @@ pub(crate) struct MovedJob {
 }
 
 /// Shows running jobs as ready, so that one pass finds all unfinished ones.
-struct WithoutConsumers<'a, P>(&'a P);
+struct WithoutConsumers<'a>(&'a dyn Positions);
 
-impl<P: Positions> Positions for WithoutConsumers<'_, P> {
+impl Positions for WithoutConsumers<'_> {
     fn offsets(&self) -> &ConsumerOffsets {
         self.0.offsets()
     }
@@ -58,7 +58,7 @@ impl JobSource<'_> {
     /// queue.
     fn moved_for(
         &self,
-        positions: &impl Positions,
+        positions: &dyn Positions,
         group: &str,
         topic: &str,
     ) -> Result<Vec<MovedJob>> {
@@ -105,7 +105,7 @@ impl JobSource<'_> {
     /// oldest first. Leaves out those that its predecessor has finished.
     pub(crate) fn moved_for_others(
         &self,
-        positions: &impl Positions,
+        positions: &dyn Positions,
         group: &str,
         others: &[String],
         topic: &str,
@@ -147,7 +147,7 @@ impl JobSource<'_> {
     /// The moved jobs that a group would get when it begins with a topic. None after that.
     pub(in crate::delivery::group) fn moved_for_new_group(
         &self,
-        positions: &impl Positions,
+        positions: &dyn Positions,
         group: &str,
         topic: &str,
     ) -> Result<Vec<MovedJob>> {

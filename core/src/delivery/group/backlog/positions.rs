@@ -138,7 +138,7 @@ impl GroupStates for SavedPositions {
 /// The positions of one group or of all, by name. With a `topic`, a group has only this one, and
 /// those of its retries and dead letters. A group that is named has it also before it consumes it.
 pub(super) fn read(
-    positions: &impl Positions,
+    positions: &dyn Positions,
     contents: &Contents<'_>,
     group: Option<&str>,
     topic: Option<&str>,

@@ -123,7 +123,7 @@ impl<'a> Selection<'a> {
     pub(super) fn parts<'s>(
         &self,
         source: JobSource<'s>,
-        positions: &impl Positions,
+        positions: &dyn Positions,
     ) -> Result<(Contents<'s>, Vec<Part>)> {
         let topics = topics_with_jobs(self.group, self.topic);
         let mut parts = Vec::new();
@@ -224,7 +224,7 @@ impl<'a> Selection<'a> {
     pub(crate) fn for_each_copy(
         &self,
         source: JobSource<'_>,
-        positions: &impl Positions,
+        positions: &dyn Positions,
         visit: &mut dyn FnMut(&MessageView) -> Result<()>,
     ) -> Result<()> {
         let (contents, parts) = self.parts(source, positions)?;
@@ -236,7 +236,7 @@ impl<'a> Selection<'a> {
     pub(crate) fn for_each_original(
         &self,
         source: JobSource<'_>,
-        positions: &impl Positions,
+        positions: &dyn Positions,
         visit: &mut dyn FnMut(&MessageView) -> Result<()>,
     ) -> Result<()> {
         let (contents, parts) = self.parts(source, positions)?;
@@ -252,7 +252,7 @@ impl<'a> Selection<'a> {
         visit: &mut dyn FnMut(&MessageView) -> Result<()>,
     ) -> Result<()> {
         let messages = contents.messages(&part.topic, part.queue_id, part.ranges.clone());
-        source.for_each(messages, |message, is_revoked| {
+        source.for_each(messages, &mut |message, is_revoked| {
             if !is_revoked && self.has(part, message) { visit(message) } else { Ok(()) }
         })
     }

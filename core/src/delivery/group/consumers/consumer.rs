@@ -7,6 +7,7 @@ use super::delivery::Delivery;
 use super::readiness::Readiness;
 use super::wake::Polled;
 use crate::runtime::error::Result;
+use crate::runtime::opaque::opaque_debug;
 use crate::sys::Descriptor;
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
@@ -41,7 +42,7 @@ macro_rules! methods {
         )*}
 
         /// A member of a group, in the engine or through the leader of a shared store.
-        pub(crate) trait Member: std::fmt::Debug + Send + Sync {
+        pub(crate) trait Member: Send + Sync {
             $(fn $name(&self, $($argument: $type),*) -> $result;)*
             fn poll(&self, max_messages: usize, timeout: Duration) -> Result<Vec<Delivery>>;
             /// Like [`Consumer::is_drained`].
@@ -70,6 +71,8 @@ macro_rules! methods {
             /// Like [`Consumer::defer_endings`].
             fn defer_endings(&self) {}
         }
+
+        opaque_debug!(Member);
     };
 }
 

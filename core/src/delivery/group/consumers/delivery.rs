@@ -16,6 +16,7 @@ use crate::files::codec::properties::PROPERTY_OUTBOX_ID;
 use crate::job_types::item_id::{item_id, item_index};
 use crate::jobs::Identity;
 use crate::runtime::error::{Error, Result};
+use crate::runtime::opaque::opaque_debug;
 use crate::runtime::service::Signal;
 use crate::sys::sync::Mutex;
 use crate::types::names::is_retry_topic;
@@ -353,7 +354,7 @@ impl Receiver {
 
 /// The consumer of a message, as a [`Delivery`] needs it. Each method returns false if the consumer
 /// no longer holds the message.
-pub(crate) trait DeliveryOwner: std::fmt::Debug + Send + Sync {
+pub(crate) trait DeliveryOwner: Send + Sync {
     /// Like [`Delivery::extend`].
     fn extend(&self, message: &Receipt, time: Duration) -> bool;
     /// Like [`Delivery::set_started`].
@@ -371,6 +372,8 @@ pub(crate) trait DeliveryOwner: std::fmt::Debug + Send + Sync {
     /// Like [`Delivery::must_stop`], also after the attempt.
     fn must_stop(&self, delivery: &Delivery) -> bool;
 }
+
+opaque_debug!(DeliveryOwner);
 
 /// A message that a consumer got, without its content. The numbers after the queue are those that
 /// the group needs to find the message again.

@@ -233,6 +233,16 @@ impl QueueAccess<'_> {
     }
 
     fn change(&mut self, change: impl FnOnce(&mut Position)) {
+        let mut change = Some(change);
+        self.change_once(&mut |position| {
+            if let Some(change) = change.take() {
+                change(position);
+            }
+        });
+    }
+
+    /// This is not generic, so that it is compiled once.
+    fn change_once(&mut self, change: &mut dyn FnMut(&mut Position)) {
         if let (Some(state), Some(queue_index)) = (&mut self.state, &self.queue_index) {
             let was_held_up = state.is_held_up(*queue_index);
             state.change(*queue_index, change);
@@ -262,6 +272,22 @@ impl Groups {
         queue_id: i32,
         work: impl FnOnce(&mut QueueAccess<'_>) -> T,
     ) -> T {
+        let mut work = Some(work);
+        let mut outcome = None;
+        self.access_queue(group, topic, queue_id, &mut |access| {
+            outcome = work.take().map(|work| work(access));
+        });
+        outcome.unwrap_or_else(|| unreachable!("the work is always done"))
+    }
+
+    /// Calls `work` once. This is not generic, so that it is compiled once.
+    fn access_queue(
+        &self,
+        group: &str,
+        topic: &str,
+        queue_id: i32,
+        work: &mut dyn FnMut(&mut QueueAccess<'_>),
+    ) {
         let all = self.active.lock();
         let mut state = all.get(group).map(|group| group.state.lock());
         let queue_index =
@@ -280,7 +306,7 @@ impl Groups {
             has_changed: false,
             has_freed: false,
         };
-        let outcome = work(&mut access);
+        work(&mut access);
         let QueueAccess { saved, has_changed, has_freed, .. } = access;
         if has_changed && queue_index.is_none() {
             let next = QueueOffset::new(saved.committed());
@@ -294,7 +320,6 @@ impl Groups {
         if has_changed {
             self.changed();
         }
-        outcome
     }
 
     /// The position of a group in a queue that no member has.

@@ -55,7 +55,9 @@ impl Reason {
 /// The errors in a retry or a dead letter, the oldest first.
 #[must_use]
 pub fn errors_of(message: &MessageView) -> Vec<JobError> {
-    let kept = message.property(PROPERTY_ERRORS).and_then(|text| serde_json::from_str(&text).ok());
+    let kept = message
+        .property(PROPERTY_ERRORS)
+        .and_then(|text| serde_json::from_slice(text.as_bytes()).ok());
     let kept: Vec<_> = kept.unwrap_or_default();
     let error =
         |(attempt, time_ms, text, traceback)| JobError { attempt, time_ms, text, traceback };

@@ -698,21 +698,31 @@ impl GroupState {
         queue_index: usize,
         change: impl FnOnce(&mut Position) -> R,
     ) -> Option<R> {
+        let (queue, was_in_backoff) = self.begin_change(queue_index)?;
+        let changed = change(&mut queue.position);
+        Self::end_change(queue, was_in_backoff);
+        Some(changed)
+    }
+
+    /// Returns the queue, and whether delayed messages pause it.
+    fn begin_change(&mut self, queue_index: usize) -> Option<(&mut Queue, bool)> {
         self.mark_changed();
         self.generation += 1;
         // A member can lose the messages that kept it from stalling.
         self.reviews.is_due = true;
         let queue = self.queues.get_mut(queue_index)?;
         queue.has_changed = true;
-        let has_delayed = |queue: &Queue| queue.position.delayed().next().is_some();
-        let is_in_backoff = queue.paused_until.is_some() && has_delayed(queue);
-        let changed = change(&mut queue.position);
+        let is_in_backoff =
+            queue.paused_until.is_some() && queue.position.delayed().next().is_some();
+        Some((queue, is_in_backoff))
+    }
+
+    fn end_change(queue: &mut Queue, was_in_backoff: bool) {
         queue.position.save();
         // A backoff ends with the messages that have caused it.
-        if is_in_backoff && !has_delayed(queue) {
+        if was_in_backoff && queue.position.delayed().next().is_none() {
             queue.paused_until = None;
         }
-        Some(changed)
     }
 
     /// Keeps all members from reading a queue until this time.

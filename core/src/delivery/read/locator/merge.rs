@@ -11,6 +11,7 @@ use crate::files::codec::RecordView;
 use crate::files::codec::record::{CrcCheck, Parsed, parse, parse_usual};
 use crate::files::mapped::MappedFileQueue;
 use crate::runtime::error::{Error, Result};
+use crate::runtime::opaque::opaque_debug;
 use crate::types::status::Status;
 
 /// To read a gap of this size costs less than a jump.
@@ -29,11 +30,13 @@ pub(super) struct Complete<T> {
 }
 
 /// Gives the records of a queue or of a key.
-pub(super) trait Cursor: std::fmt::Debug + Send + Sync {
+pub(super) trait Cursor: Send + Sync {
     /// The first record at or after a position, which is after the last record that it has given.
     /// Fails if the entries may be wrong.
     fn next_from(&mut self, position: u64) -> Result<Option<Range<u64>>>;
 }
+
+opaque_debug!(Cursor);
 
 #[derive(Debug)]
 pub(super) struct Merge {

@@ -116,7 +116,7 @@ impl ClientConsumer {
             .iter()
             .map(|(key, one)| RetryInDoubt::new(self.group(), &key.0, one.message(), since))
             .collect();
-        self.context.view.look_up(since, Limit::NONE, |record| {
+        self.context.view.look_up(since, Limit::NONE, &mut |record| {
             retries.iter_mut().for_each(|retry| retry.examine(record));
         })?;
         let mut messages = self.messages.lock();
