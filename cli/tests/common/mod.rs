@@ -13,6 +13,7 @@ use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use cairnlog::{Role, Store, StoreOptions};
+pub(crate) use cairnlog_log::test_hooks::copy_directory;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -235,7 +236,7 @@ pub(crate) fn fixture_store(name: &str) -> String {
 /// A copy of a fixture's store, which a test may change.
 pub(crate) fn fixture_copy(name: &str) -> (TempDir, String) {
     let (directory, store) = new_store();
-    copy_tree(Path::new(&fixture_store(name)), Path::new(&store));
+    copy_directory(Path::new(&fixture_store(name)), Path::new(&store));
     (directory, store)
 }
 
@@ -264,20 +265,6 @@ pub(crate) fn conf_with(directory: &TempDir, lines: &str) -> String {
 
 /// Lines for `--conf`, with which an append does not time out on a slow machine.
 pub(crate) const PATIENT: &str = "sync_flush_timeout_ms=60s\npage_cache_busy_timeout_ms=60s\n";
-
-/// Copies a directory and everything in it.
-pub(crate) fn copy_tree(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let target = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            copy_tree(&entry.path(), &target);
-        } else {
-            fs::copy(entry.path(), target).unwrap();
-        }
-    }
-}
 
 /// All paths below a directory, with content and modification time.
 pub(crate) fn snapshot(

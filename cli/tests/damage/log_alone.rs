@@ -15,7 +15,7 @@ use crate::table::{self, Damage, Found};
 
 fn damaged(base: &Base, damage: &Damage) -> (TempDir, String) {
     let (directory, store) = new_store();
-    copy_tree(&base.path(), Path::new(&store));
+    copy_directory(&base.path(), Path::new(&store));
     (damage.make)(Path::new(&store));
     (directory, store)
 }

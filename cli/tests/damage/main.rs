@@ -183,7 +183,7 @@ fn examine(path: &Path, base: &Base, damage: &Damage, at: &str) -> Outcome {
 /// Damages a copy of a store and compares the outcome with the table.
 fn judge(base: &Base, damage: &Damage, at: &str) -> Outcome {
     let (_directory, store) = new_store();
-    copy_tree(&base.path(), Path::new(&store));
+    copy_directory(&base.path(), Path::new(&store));
     (damage.make)(Path::new(&store));
     let outcome = examine(Path::new(&store), base, damage, at);
     match damage.found {

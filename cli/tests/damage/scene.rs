@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use cairnlog::{AppendResult, Message, PhysicalOffset, QueueOffset, Store, StoreOptions};
 use tempfile::TempDir;
 
-use crate::common::{PATIENCE, copy_tree};
+use crate::common::{PATIENCE, copy_directory};
 
 /// The queues that have messages.
 pub(crate) const TOPICS: [(&str, i32); 3] = [("orders", 0), ("orders", 1), ("pears", 0)];
@@ -112,7 +112,7 @@ impl Base {
     fn closed_with(options: &StoreOptions) -> Self {
         let (base, store) = Self::filled("a closed", options);
         store.close().unwrap();
-        copy_tree(&base.directory.path().join("open"), &base.path());
+        copy_directory(&base.directory.path().join("open"), &base.path());
         base
     }
 
@@ -136,7 +136,7 @@ impl Base {
         crate::common::wait_until("the checkpoint is written", || {
             fs::read(&checkpoint).unwrap()[field_at..field_at + end.len()] == end
         });
-        copy_tree(&base.directory.path().join("open"), &base.path());
+        copy_directory(&base.directory.path().join("open"), &base.path());
         store.close().unwrap();
         base
     }

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use crate::common::{copy_tree, flip};
+use crate::common::{copy_directory, flip};
 use crate::scene::{Base, Original};
 
 /// Whether `verify` finds a damage.
@@ -244,7 +244,7 @@ fn queues(all: &mut Vec<Damage>) {
     all.push(damage("all queues are missing", Found::OrHarmless, make));
     let make = |store: &Path| {
         let from = store.join("consumequeue/pears/0");
-        copy_tree(&from, &store.join("consumequeue/pears/7"));
+        copy_directory(&from, &store.join("consumequeue/pears/7"));
     };
     all.push(damage("a queue is there twice", Found::Always, make));
 }

@@ -125,7 +125,7 @@ fn a_wrong_value_is_reported_with_file_and_line() {
 fn a_configuration_never_leads_from_a_copy_to_the_original() {
     let (directory, store, conf) = store_and_conf();
     let copy = text(&directory.path().join("copy"));
-    copy_tree(Path::new(&store), Path::new(&copy));
+    copy_directory(Path::new(&store), Path::new(&copy));
     let paths = format!("storePathRootDir={store}\nstorePathCommitLog={store}/commitlog\n");
     fs::write(&conf, paths).unwrap();
     for command in ["cat", "retain", "recover", "verify", "topics", "groups", "delays"] {

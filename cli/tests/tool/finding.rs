@@ -266,12 +266,12 @@ fn store_with_hole() -> (TempDir, String) {
     let open = held(&store);
     // This is the checkpoint of a copy that knows of no sync.
     let copy = text(&directory.path().join("copy"));
-    copy_tree(Path::new(&store), Path::new(&copy));
+    copy_directory(Path::new(&store), Path::new(&copy));
     let append =
         |body: &str| open.append(&Message::new("T", body.as_bytes()).keys(&["k"])).unwrap();
     let placed = ["one", "two", "three"].map(append).map(|it| it.physical_offset.get());
     open.close().unwrap();
-    copy_tree(&Path::new(&store).join("commitlog"), &Path::new(&copy).join("commitlog"));
+    copy_directory(&Path::new(&store).join("commitlog"), &Path::new(&copy).join("commitlog"));
     let log = fs::File::options().write(true).open(log_file(&copy, 0)).unwrap();
     log.write_all_at(&vec![0; (placed[2] - placed[1]) as usize], placed[1]).unwrap();
     (directory, copy)

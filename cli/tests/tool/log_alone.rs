@@ -98,7 +98,7 @@ impl Scene {
 
     fn copy(&self) -> Self {
         let (directory, path) = new_store();
-        copy_tree(Path::new(&self.path), Path::new(&path));
+        copy_directory(Path::new(&self.path), Path::new(&path));
         Self { directory, path, id: self.id.clone() }
     }
 

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use cairnlog::StoreOptions;
+pub(crate) use cairnlog_log::test_hooks::copy_directory;
 
 /// How long a test waits for something that must happen. Only a hang takes so long.
 pub(crate) const LONG: Duration = Duration::from_secs(60);
@@ -29,26 +30,8 @@ pub(crate) fn wait_until(mut is_true: impl FnMut() -> bool) {
     }
 }
 
-/// Copies a directory. The copy of an open store is in the state after a kill, except that it
-/// has no socket.
-pub(crate) fn copy_directory(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let target = to.join(entry.file_name());
-        let kind = entry.file_type().unwrap();
-        if kind.is_dir() {
-            copy_directory(&entry.path(), &target);
-        } else if !kind.is_socket() {
-            // A thread of an open store can rename a temporary file meanwhile.
-            if let Err(error) = std::fs::copy(entry.path(), target) {
-                assert_eq!(error.kind(), std::io::ErrorKind::NotFound, "{error}");
-            }
-        }
-    }
-}
-
-/// Returns a copy of a directory, as [`copy_directory`] makes it.
+/// Returns a copy of a directory. The copy of an open store is in the state after a kill, except
+/// that it has no socket.
 pub(crate) fn copy_of(directory: &Path) -> tempfile::TempDir {
     let copy = tempfile::tempdir().unwrap();
     copy_directory(directory, copy.path());

@@ -7,7 +7,7 @@ use crate::sys::disk::{Access, Disk, IfExists, OsDisk};
 
 /// Copies the content of a directory, and keeps the holes in files. Leaves out sockets, and what an
 /// open store removes in the meantime.
-pub(super) fn copy_directory(source: &Path, target: &Path) {
+pub fn copy_directory(source: &Path, target: &Path) {
     let Some(names) = OsDisk.names(source).if_exists().unwrap() else { return };
     std::fs::create_dir_all(target).unwrap();
     for name in names {

@@ -11,7 +11,7 @@ mod scene;
 
 use std::time::{Duration, Instant};
 
-pub use directories::{assert_unchanged, snapshot};
+pub use directories::{assert_unchanged, copy_directory, snapshot};
 pub use scene::{SEGMENT, Scene, Tested};
 
 /// How long a test waits for something that must happen. Only a hang takes so long.
