@@ -25,7 +25,7 @@ def place_of_programs() -> pathlib.Path:
 
 @functools.cache
 def folder_of(_binaries: pathlib.Path) -> pathlib.Path:
-    """Each build has its own, for its library and its classes."""
+    """Each build has its own, for its library and its programs."""
     return pathlib.Path(tempfile.mkdtemp(dir=place_of_programs()))
 
 

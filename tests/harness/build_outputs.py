@@ -6,6 +6,8 @@ them into target/debug of this checkout.
 SPDX-License-Identifier: Apache-2.0
 """
 
+import fcntl
+import hashlib
 import os
 import shutil
 import subprocess
@@ -62,16 +64,29 @@ def c_program(
     return [str(program)]
 
 
+@cache
+def java_classes(checkout: Path = CHECKOUT) -> Path:
+    """Compiles the Java package, once for each state of its sources. The result is a module."""
+    sources = sorted((checkout / "java" / "src" / "main").rglob("*.java"))
+    digest = hashlib.sha256(b"\0".join(source.read_bytes() for source in sources))
+    classes = CHECKOUT / "target" / "java-classes" / digest.hexdigest()
+    classes.mkdir(parents=True, exist_ok=True)
+    # Several parts of a tier can ask at once.
+    with open(classes.with_suffix(".state"), "a") as state:
+        fcntl.flock(state, fcntl.LOCK_EX)
+        if state.seek(0, os.SEEK_END) == 0:
+            subprocess.run([*JAVAC, "-d", classes, *sources], check=True)
+            state.write("complete\n")
+    return classes
+
+
 def java_program(source: Path, folder: Path, *flags: str, checkout: Path = CHECKOUT) -> list[str]:
     """Compiles a program in Java that uses the library. Returns the command that runs it."""
     classes = folder / "classes"
-    # Programs in one folder share the classes of the package.
-    is_first = not (classes / "io" / "cairnlog").is_dir()
-    package = (checkout / "java" / "src" / "main").rglob("*.java") if is_first else ()
-    command = [*JAVAC, "-cp", str(classes), "-d", str(classes)]
-    subprocess.run([*command, *sorted(package), source], check=True)
+    class_path = os.pathsep.join([str(classes), str(java_classes(checkout))])
+    subprocess.run([*JAVAC, "-cp", class_path, "-d", classes, source], check=True)
     library = f"-Dio.cairnlog.library.path={built(shared_library('cairnlog_jni'))}"
-    return ["java", NATIVE_ACCESS, *flags, library, "-cp", str(classes), source.stem]
+    return ["java", NATIVE_ACCESS, *flags, library, "-cp", class_path, source.stem]
 
 
 def rust_program(source: Path, folder: Path, *flags: str, checkout: Path = CHECKOUT) -> list[str]:

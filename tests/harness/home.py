@@ -9,7 +9,7 @@ import zipfile
 from pathlib import Path
 
 import cairnlog
-from harness.build_outputs import CHECKOUT, JAVAC, built
+from harness.build_outputs import CHECKOUT, built, java_classes
 
 
 def install(home: Path) -> None:
@@ -24,9 +24,7 @@ def install_c(prefix: Path) -> None:
 
 def install_jar(home: Path) -> None:
     """Packs classes and native library as Maven does, which takes much longer."""
-    classes = home / "classes"
-    sources = sorted((CHECKOUT / "java/src/main").rglob("*.java"))
-    subprocess.run([*JAVAC, "-d", classes, *sources], check=True)
+    classes = java_classes()
     folder = home / ".m2/repository/io/cairnlog/cairnlog" / cairnlog.__version__
     folder.mkdir(parents=True)
     library = built("libcairnlog_jni.so")

@@ -43,12 +43,14 @@ launcher() {
 
 # This fails with an older JDK, and on macOS without one.
 if javac --release 25 -version >/dev/null 2>&1; then
-  find "$root/java/src/main/java" -name '*.java' -print0 |
-    xargs -0 javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC --release 25 \
-      -d "$work/classes" "$writers/Write.java"
+  package=$(PYTHONPATH=$root/tests "$venv/bin/python" -c \
+    'from harness.build_outputs import java_classes; print(java_classes())')
+  javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC --release 25 -cp "$package" \
+    -d "$work/classes" "$writers/Write.java"
   launcher java "java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xshare:auto \
     --enable-native-access=ALL-UNNAMED \
-    '-Dio.cairnlog.library.path=$built/$(shared_library cairnlog_jni)' -cp '$work/classes' Write"
+    '-Dio.cairnlog.library.path=$built/$(shared_library cairnlog_jni)' \
+    -cp '$work/classes:$package' Write"
 else
   # Without Java, the writer in C replaces the one in Java.
   ln -s c "$hosts/java"

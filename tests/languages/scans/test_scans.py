@@ -186,7 +186,7 @@ def line_of(row: Row) -> str:
     return " ".join("-" if it is None else str(it) for it in astuple(row)) + "\n"
 
 
-def commands(language, folder):
+def commands_of(language, folder):
     if language == "python":
         return [[sys.executable, HERE / "scan.py", way] for way in ("for", "async")]
     if language == "rust":
@@ -201,18 +201,20 @@ def commands(language, folder):
     return [[*program, way] for way in ("callback", "cursor")]
 
 
-JAVA = pytest.param("java", marks=pytest.mark.part("languages.java"))
+@pytest.fixture(scope="module", params=["python", "rust", "c", "lite", "cc", "java"])
+def commands(request, tmp_path_factory):
+    """The commands for each way to scan in a language. All tests share its program."""
+    return commands_of(request.param, tmp_path_factory.mktemp(request.param))
 
 
-@pytest.mark.parametrize("language", ["python", "rust", "c", "lite", "cc", JAVA])
-def test_a_lost_oldest_file_is_reported_in_each_language(language, tmp_path):
+def test_a_lost_oldest_file_is_reported_in_each_language(commands, tmp_path):
     path = tmp_path / "store"
     with cairnlog.Store.open(path, segment_size_bytes=FILE_BYTES) as store:
         for _ in range(2):
             store.append("pears", bytes(FILE_BYTES // 2))
     (path / "commitlog" / ("0" * 20)).unlink()
     text = line_of(Row()) + line_of(Row(start=FILE_BYTES))
-    for command in commands(language, tmp_path):
+    for command in commands:
         ended = subprocess.run(
             [*command, path], input=text, capture_output=True, text=True, timeout=120
         )
@@ -222,8 +224,7 @@ def test_a_lost_oldest_file_is_reported_in_each_language(language, tmp_path):
 
 
 @pytest.mark.parametrize("has_queues", [True, False], ids=["queues", "log-alone"])
-@pytest.mark.parametrize("language", ["python", "rust", "c", "lite", "cc", JAVA])
-def test_times_and_keys_select_the_same_in_each_language(language, has_queues, tmp_path):
+def test_times_and_keys_select_the_same_in_each_language(commands, has_queues, tmp_path):
     path = tmp_path / "store"
     options = {"segment_size_bytes": FILE_BYTES, "consume_queue_enable": has_queues}
     messages = []
@@ -258,7 +259,7 @@ def test_times_and_keys_select_the_same_in_each_language(language, has_queues, t
         return " ".join(found[: row.count])
 
     text = "".join(line_of(row) for row in rows)
-    for command in commands(language, tmp_path):
+    for command in commands:
         ended = subprocess.run(
             [*command, path], input=text, capture_output=True, text=True, timeout=120
         )
@@ -267,12 +268,11 @@ def test_times_and_keys_select_the_same_in_each_language(language, has_queues, t
             assert line.partition("offset ")[0].strip() == words(row), (command[-1], row)
 
 
-@pytest.mark.parametrize("language", ["python", "rust", "c", "lite", "cc", JAVA])
-def test_a_table_of_scans_gives_the_same_in_each_language(language, log, tmp_path):
+def test_a_table_of_scans_gives_the_same_in_each_language(commands, log, tmp_path):
     path, messages = log
     rows = list(table(messages))
     text = "".join(line_of(row) for row, _ in rows)
-    for command in commands(language, tmp_path):
+    for command in commands:
         ended = subprocess.run(
             [*command, path], input=text, capture_output=True, text=True, timeout=120
         )

@@ -26,7 +26,13 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests"))
 
-from harness.build_outputs import BUILD_VARIABLES, JAVAC, c_program, java_program  # noqa: E402
+from harness.build_outputs import (  # noqa: E402
+    BUILD_VARIABLES,
+    JAVAC,
+    c_program,
+    java_classes,
+    java_program,
+)
 from harness.progress import Progress  # noqa: E402
 from harness.systems import shared_library  # noqa: E402
 
@@ -289,13 +295,12 @@ def first_in_java() -> list[str]:
     (sources / "module-info.java").write_text("module first { requires io.cairnlog; }\n")
     # A module has no unnamed package.
     (sources / "First.java").write_text("package first;\n" + from_guide("java"))
-    modules = WORK / "modules"
-    library = sorted((ROOT / "java" / "src" / "main").rglob("*.java"))
-    run([*JAVAC, "-d", modules / "io.cairnlog", *library])
-    run([*JAVAC, "-p", modules / "io.cairnlog", "-d", modules / "first", *sources.iterdir()])
+    module = WORK / "first-module"
+    run([*JAVAC, "-p", java_classes(), "-d", module, *sources.iterdir()])
     native = f"-Dio.cairnlog.library.path={DEBUG / shared_library('cairnlog_jni')}"
     java = ["java", "--enable-native-access=io.cairnlog", native]
-    return [*java, "--module-path", str(modules), "--module", "first/first.First"]
+    module_path = f"{java_classes()}{os.pathsep}{module}"
+    return [*java, "--module-path", module_path, "--module", "first/first.First"]
 
 
 def run_first_program(
