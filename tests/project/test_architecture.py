@@ -126,6 +126,25 @@ def test_only_sys_names_an_operating_system() -> None:
     assert found == []
 
 
+# Lower these limits when the numbers fall. If a binding needs more, first look for a rule in it
+# that belongs into the engine.
+MAX_NAMES_FOR_BINDINGS = 50
+MAX_HIDDEN_ITEMS = 289
+
+
+@in_both_crates
+def test_only_the_module_for_bindings_has_hidden_exports(crate: Path) -> None:
+    assert "#[doc(hidden)]\npub use" not in (crate / "lib.rs").read_text()
+
+
+def test_the_hidden_interface_does_not_grow() -> None:
+    files = [(module, code) for crate in (LOG, ENGINE) for module, _, code in sources(crate)]
+    exports = "".join(code for module, code in files if module == "bindings")
+    names = re.findall(r"(\w+)\s*(?:,|;|\})", exports)
+    assert len(set(names)) <= MAX_NAMES_FOR_BINDINGS
+    assert sum(code.count("doc(hidden)") for _, code in files) <= MAX_HIDDEN_ITEMS
+
+
 def test_no_folder_of_groups_uses_a_later_one() -> None:
     """The order is that of the table in the first comment of `delivery/group/mod.rs`."""
     group = ("delivery", "group")
