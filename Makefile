@@ -1,5 +1,6 @@
 # The targets for all development tasks. They set up what they need inside the checkout.
-# CONTRIBUTING.md explains the three tiers of tests, and tests/harness/tiers.py lists their parts.
+# `make help` lists the common ones. CONTRIBUTING.md explains the three tiers of tests, and
+# tests/harness/tiers.py lists their parts.
 
 CARGO ?= cargo
 PREFIX ?= /usr/local
@@ -34,7 +35,7 @@ loopback = $(PYTHON) tests/harness/loopback.py
 # The name of the target, or of its piece.
 part = $@$(addprefix .,$(PIECE))
 # Runs the tests in tests/ that belong to this part. tests/conftest.py assigns them.
-pytest = $(in_network) $(venv)/bin/python -m pytest -q tests --part $(part)
+pytest = $(in_network) $(venv)/bin/python -m pytest -q --durations=20 tests --part $(part)
 
 # No target is a file, although some have the name of a directory.
 .PHONY: $(shell sed -n 's/^\([a-z][a-z-]*\):.*/\1/p' Makefile)
@@ -49,6 +50,28 @@ build install install-lite clean growth bench: SHELL := /bin/sh
 build:
 	$(CARGO) build --release $(all) --lib --bin cairnlog
 
+define common_targets
+make demo       stores text, kills the writer, recovers, and reads it back in each language
+make quick      runs the unit tests of the engine; NAME=word runs the tests with this word
+make test       tests the store, jobs, the tool and each language
+make check      runs the other tests and the linters, which a change must pass, too
+make test-long  runs the long tests; PARTS="crash counts" chooses some
+make fmt        formats the code
+make generated  writes the generated code, the header and the lists in the manual
+make counts     compares the instructions of calls and the sizes of libraries with their limits
+make bench      measures the speed beside other stores; NAME=quick is the short form
+make build      builds the optimized tool and libraries in target/release
+make install    installs the C library in PREFIX
+make doc        builds the manual as a site in target/site
+make clean      deletes what was built
+
+The Makefile has a comment for each of its other targets.
+endef
+
+# Lists the targets that a contributor needs.
+help:
+	@: $(info $(common_targets))
+
 # Stores real text, kills the writer, recovers, and reads everything back in each language.
 demo:
 	@tests/harness/needs.sh demo
@@ -59,6 +82,7 @@ demo:
 # each so many times.
 rust_tests = $(test_module) harness.rust --report target/$(part).json $(if $(ALL),,--part $(part)) \
 	$(if $(NAME),--only $(NAME)) $(if $(REPEAT),--repeat $(REPEAT))
+quick: export CARGO_INCREMENTAL ?= 1
 quick:
 	@mkdir -p target
 	$(rust_tests)
@@ -78,6 +102,10 @@ test-long:
 	@tests/harness/needs.sh test-long
 	@$(test_module) harness.run $(if $(filter file,$(origin SEED)),,--seed $(SEED)) \
 		test-long $(PARTS)
+
+# These run the engine for so long that optimizing it saves time.
+test-long model damage space simulation powercut faults sanitize: \
+	export CARGO_PROFILE_DEV_OPT_LEVEL ?= 1
 
 # --- Builds for the tests -------------------------------------------------------------------------
 
@@ -101,20 +129,24 @@ stock-judge:
 # --- Parts of `make test` -------------------------------------------------------------------------
 
 # Runs the tests in Rust. Each must leave no thread, descriptor, mapping or file. `make test` runs
-# PIECE=product, which are the tests of the store and of the tool. `make check` runs the others as
-# PIECE=internals. ALL=1 runs both, and those that are marked as slow. NAME and REPEAT
-# are as for `quick`. Writes target/rust.json, or target/rust.PIECE.json.
+# PIECE=product, which are the tests of an exclusive store and of the tool. `make check` runs
+# PIECE=others. ALL=1 runs both, and those that are marked as slow. NAME and REPEAT are as for
+# `quick`. Writes target/rust.json, or target/rust.PIECE.json.
 rust: programs
 	$(rust_tests)
 	$(if $(NAME)$(filter product,$(PIECE)),,$(CARGO) test $(all) --doc)
 
-# Runs the tests of the Python package. PIECE=a-l runs the files whose names have such a letter
-# after `test_`.
-python_files = $(sort $(patsubst python/%,%,$(wildcard python/tests/test_[$(PIECE)]*.py)))
+# Runs the tests of the Python package. `make check` runs PIECE=others, which has those with several
+# processes or a full disk. PIECE=a-e runs the other files that have such a letter after `test_`.
+python_tests = $(sort $(patsubst python/%,%,$(wildcard $(1:%=python/tests/test_%*.py))))
+python_others = $(call python_tests,removal replication shared)
+python_files = $(if $(filter others,$(PIECE)),$(python_others),\
+	$(filter-out $(python_others),$(call python_tests,[$(PIECE)])))
 python: python-package
 	python/run-tests.sh test $(if $(PIECE),$(python_files))
 
-# Runs the producer, the worker and the admin program of each language's page.
+# Kills a writer in each language, and runs the producer, the worker and the admin program of its
+# page. `make check` runs PIECE=scans, which compares a table of scans in all languages.
 languages: python-package
 	$(pytest)
 
@@ -139,9 +171,8 @@ project: python-package
 	$(pytest)
 
 # Runs the first programs of the guides, and the tutorial for the log, as printed.
-# It names its file, because pytest needs as long to collect all others as to run this one.
 first-steps: python-package
-	$(pytest) -o python_files=test_first_steps.py
+	$(pytest)
 
 # Checks formatting and lints of all languages except Java. A warning is an error. The last commands
 # check what no other part of this tier builds: the log without the hooks of the tests, as users
@@ -157,7 +188,7 @@ lint:
 	$(CARGO) fmt --manifest-path tests/checkers/fuzz/Cargo.toml --all --check
 	$(CARGO) clippy $(all) --all-targets -- -D warnings
 	$(CARGO) clippy $(all) --test cluster -- -D warnings
-	$(CARGO) clippy --locked -p cairnlog-log --all-targets -- -D warnings
+	$(CARGO) clippy --locked -p cairnlog-log --lib --test '*' -- -D warnings
 	$(CARGO) clippy --locked -p cairnlog --no-default-features -- -D warnings
 	RUSTDOCFLAGS=-Dwarnings $(CARGO) doc --no-deps --locked -p cairnlog-log -p cairnlog
 	CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/loom $(CARGO) clippy --locked \
@@ -166,7 +197,7 @@ lint:
 # Traces loads of the log with strace. Compares their system calls with the list in the reference,
 # and that list with systemd's filter for services.
 system-calls: python-package
-	$(pytest) -o python_files=test_system_calls.py
+	$(pytest)
 
 # Opens the stores of the released versions (PIECE=stores). Runs the examples of the last release's
 # manual, and programs with its headers (PIECE=programs). ALL=1 adds the examples that other parts
@@ -300,8 +331,7 @@ databases: python-package
 # Loads a log into pandas, polars and DuckDB, as the recipe does.
 data-frames: python-package
 	tools/supply/venv.sh data-frames-venv requirements-data-frames.txt
-	$(pytest) -o python_files=test_data_frames.py \
-		-o pythonpath="$$(echo $(CURDIR)/target/data-frames-venv/lib/*/site-packages)"
+	$(pytest) -o pythonpath="$$(echo $(CURDIR)/target/data-frames-venv/lib/*/site-packages)"
 
 # Runs the tests of the backends for Celery with its oldest supported version.
 celery-oldest: python-package

@@ -36,7 +36,7 @@ PARTS_OF_FILES = {
     "rocketmq/test_differential.py": "compat.stores",
     "rocketmq/test_stock_*.py": "compat.brokers",
     "languages/*.py": "languages.others",
-    "languages/scans/*.py": "languages.others",
+    "languages/scans/*.py": "languages.scans",
     "released/programs/*.py": "released.programs",
     "released/*.py": "released.stores",
     "cluster/test_access.py": "cluster.access",
@@ -57,6 +57,15 @@ PARTS_OF_FILES = {
     "spring/*.py": "spring.boot-4",
     "*": "project",
 }
+# These targets collect only one folder or file, because collecting all takes seconds. The others
+# collect all, and fail if such a target would miss one of its tests.
+PLACES_OF_TARGETS = {
+    "data-frames": "frameworks/test_data_frames.py",
+    "first-steps": "project/test_first_steps.py",
+    "languages": "languages",
+    "released": "released",
+    "system-calls": "languages/hosts/test_system_calls.py",
+}
 # These need only the Python package. Most others take long, or need a network of their own.
 DEFAULT_PARTS = ("languages", "project")
 collect_ignore_glob = WITH_STOCK if why_not() else []
@@ -74,8 +83,16 @@ def runs_default_parts(config: pytest.Config) -> bool:
     return not (option.file_or_dir or option.part or option.keyword or option.markexpr)
 
 
+def place_of(part: str) -> Path:
+    """Returns the folder or file that has all tests of a part."""
+    return Path(__file__).parent / PLACES_OF_TARGETS.get(part.partition(".")[0], "")
+
+
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Collecting the last release's programs needs the history of git, unlike all other parts."""
+    place = place_of(config.option.part or "")
+    if not (collection_path.is_relative_to(place) or place.is_relative_to(collection_path)):
+        return True
+    # Collecting the last release's programs needs the history of git, unlike all other parts.
     is_other_part = config.option.part not in (None, "released", "released.programs")
     if collection_path.match("released/programs") and (is_other_part or runs_default_parts(config)):
         return True
@@ -121,8 +138,9 @@ def parts_that_run_pytest() -> set[str]:
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     known = parts_that_run_pytest()
     for item in items:
-        if part_of(item) not in known:
-            raise pytest.UsageError(f"no tier runs {item.nodeid}: its part is {part_of(item)}")
+        part = part_of(item)
+        if part not in known or not item.path.is_relative_to(place_of(part)):
+            raise pytest.UsageError(f"no tier runs {item.nodeid}: its part is {part}")
     if config.option.part or runs_default_parts(config):
         wanted = [config.option.part] if config.option.part else DEFAULT_PARTS
         config.hook.pytest_deselected(

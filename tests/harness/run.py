@@ -36,7 +36,7 @@ from rocketmq.stock_judge import why_not as why_no_stock_store
 ROOT = Path(__file__).resolve().parents[2]
 # The number of parts that run at a time. They often wait: for the disk, for downloads and for time
 # to pass.
-LANES = max(3, (os.cpu_count() or 2) // 2)
+LANES = max(4, (os.cpu_count() or 2) // 2)
 SHOWN_LINES = 60
 # How the test programs report a failure, and how many such lines the summary has for a part.
 FAILURE = re.compile(r"^(?:FAILED|\[?ERROR|error)\b.{0,250}", re.MULTILINE)

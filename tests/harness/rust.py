@@ -36,9 +36,11 @@ TESTS_PER_CORE = 3
 # A sanitizer slows these random tests down, and each has a long run of its own.
 SMALL_AMOUNTS = {"CAIRNLOG_MODEL_CASES": "2", "CAIRNLOG_SPACE_SEEDS": "1"}
 ALL_TESTS = ("all-tests",)
-PARTS = ("quick", "rust", "rust.product", "rust.internals")
+PARTS = ("quick", "rust", "rust.product", "rust.others")
 # `make test` runs these programs. They use the engine as it is built for the demo.
 PRODUCT = ("core/store/", "cli/tool/")
+# `make check` repeats their tests in this role.
+SECOND_ROLE = "::client"
 
 
 def functions_of(executable: str, package: Path) -> dict[str, str]:
@@ -104,8 +106,8 @@ def is_slow(test: Test) -> bool:
 
 
 def is_in_part(test: Test, part: str) -> bool:
-    is_product = test.name.startswith(PRODUCT)
-    is_in_piece = {"rust.product": is_product, "rust.internals": not is_product}.get(part, True)
+    is_product = test.name.startswith(PRODUCT) and not test.name.endswith(SECOND_ROLE)
+    is_in_piece = {"rust.product": is_product, "rust.others": not is_product}.get(part, True)
     return is_in_piece and not is_slow(test)
 
 
@@ -204,6 +206,10 @@ def main() -> int:
         "left_out": checker.left_out,
         "seconds": round(time.monotonic() - began, 1),
         "seconds_of_tests": dict(sorted(seconds.items(), key=lambda item: -item[1])),
+        "processor_seconds_of_tests": {
+            result.test.name: round(result.processor_seconds, 2)
+            for result in sorted(results, key=lambda result: -result.processor_seconds)
+        },
     }
     given.report.write_text(json.dumps(report, indent=2) + "\n", "utf-8")
     print(f"rust: {len(results) - len(failed)} passed, {len(failures)} failed")

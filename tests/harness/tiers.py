@@ -64,22 +64,24 @@ _HOSTS = [f"hosts.{piece}" for piece in runtimes.PIECES]
 TIERS: dict[str, tuple[Part, ...]] = {
     "test": (
         Part("rust.product", _PROGRAMS),
-        *Part("python", _PACKAGE, is_isolated=True).in_pieces("a-l", "m-z"),
+        *Part("python", _PACKAGE, is_isolated=True).in_pieces("a-e", "f-s", "t-z"),
         Part("languages.java", _PACKAGE, needs=("java",), is_isolated=True),
         Part("languages.others", _PACKAGE, is_isolated=True),
     ),
     "check": (
-        Part("rust.internals", _PROGRAMS),
+        Part("rust.others", _PROGRAMS),
+        Part("lint"),
         Part("java", _PROGRAMS, needs=("java",)),
-        Part("c", _PROGRAMS),
         Part("project", _PACKAGE),
+        Part("released.stores", _PACKAGE, is_isolated=True),
+        Part("python.others", _PACKAGE),
+        Part("c", _PROGRAMS),
+        Part("released.programs", _PACKAGE, needs=("java",), is_isolated=True),
+        Part("languages.scans", _PACKAGE, needs=("java",)),
         Part("first-steps", _PACKAGE, needs=("java",)),
         Part("system-calls", _PACKAGE, needs=("strace",), on_disk=True),
         Part("python-types", _PACKAGE),
-        Part("lint"),
         Part("crash", _PACKAGE, size=("KILLS=40",)),
-        Part("released.programs", _PACKAGE, needs=("java",), is_isolated=True),
-        Part("released.stores", _PACKAGE, is_isolated=True),
     ),
     # By default, each of these parts should take at most ten minutes on two cores, without its
     # build. Make a part that takes longer smaller, or divide it into pieces.
@@ -200,6 +202,8 @@ PARAMETERS = (
 
 # The other targets, which belong to no tier.
 COMMANDS = (
+    # It lists the common targets.
+    "help",
     # They make something.
     *("build", "install", "install-lite", "dist", "doc", "clean", "peers", "counted"),
     *("fmt", "generated", "header", "abi", "counts-bless", "picture"),

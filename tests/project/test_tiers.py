@@ -35,6 +35,12 @@ def test_each_target_is_in_a_tier_or_is_listed_as_outside():
     assert sorted([*TIERS, *COMMANDS, *in_tiers]) == sorted(PREREQUISITES)
 
 
+def test_the_help_lists_targets():
+    printed = subprocess.check_output(["make", "help"], cwd=CHECKOUT, text=True)
+    listed = set(re.findall(r"^make (\S+) ", printed, re.M))
+    assert {"demo", *TIERS} < listed < set(PREREQUISITES)
+
+
 def test_no_two_tiers_run_the_same_command():
     commands = [tuple(part.arguments) for part in PARTS]
     assert len(set(commands)) == len(commands)
@@ -75,9 +81,12 @@ def test_the_rust_tests_that_make_test_does_not_build_are_in_the_long_tier():
 
 
 def test_each_file_of_the_python_package_is_in_one_piece():
-    pieces = [part.name.partition(".")[2] for part in TIERS["test"] if part.target == "python"]
+    chosen = []
+    for part in (part for part in PARTS if part.target == "python"):
+        command = ["make", "--dry-run", "--assume-old=python-package", *part.arguments]
+        printed = subprocess.check_output(command, cwd=CHECKOUT, text=True)
+        chosen += [CHECKOUT / "python" / name for name in re.findall(r"tests/test_\S+", printed)]
     tests = CHECKOUT / "python" / "tests"
-    chosen = [path for piece in pieces for path in tests.glob(f"test_[{piece}]*.py")]
     assert sorted(chosen) == sorted(tests.rglob("test_*.py"))
 
 

@@ -14,6 +14,7 @@ import re
 import shutil
 import subprocess
 import tempfile
+import threading
 import time
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -67,6 +68,8 @@ class Result:
     left: list[str] = field(default_factory=list)
     processes: int = 0
     seconds: float = 0.0
+    processor_seconds: float = 0.0
+    """Includes the processes that the test has waited for."""
 
     def kinds(self) -> list[str]:
         """The kind of each thing left, which is the first word of its line."""
@@ -170,14 +173,21 @@ def execute(test: Test, environment: dict[str, str]) -> Result:
             stdout=output,
             stderr=subprocess.STDOUT,
         )
-        try:
-            process.wait(LIMIT_SECONDS)
-        except subprocess.TimeoutExpired:
-            process.kill()
-            process.wait()
+        limit = threading.Timer(LIMIT_SECONDS, process.kill)
+        limit.daemon = True
+        limit.start()
+        _, status, usage = os.wait4(process.pid, 0)
+        process.returncode = os.waitstatus_to_exitcode(status)
+        limit.cancel()
         output.seek(0)
         text = f"it ended with {process.returncode}\n{output.read()}"
-    return Result(test, process.returncode == 0, text, seconds=time.monotonic() - began)
+    return Result(
+        test,
+        process.returncode == 0,
+        text,
+        seconds=time.monotonic() - began,
+        processor_seconds=usage.ru_utime + usage.ru_stime,
+    )
 
 
 def _gather(result: Result, place: Path, *, has_hook: bool) -> None:

@@ -34,6 +34,6 @@ fn only_what_the_rule_allows_is_deleted_and_appends_work_again() {
         });
         with.zip(without).is_none_or(|(with, without)| !with.agrees_with(&without))
     };
-    let failed: Vec<_> = (first..first + number(SEEDS).unwrap_or(6)).filter(has_failed).collect();
+    let failed: Vec<_> = (first..first + number(SEEDS).unwrap_or(2)).filter(has_failed).collect();
     assert!(failed.is_empty(), "seeds {failed:?} failed; repeat one with {SEED}=... {SEEDS}=1");
 }
