@@ -125,8 +125,8 @@ pub use cairnlog_log::internals::{Entries, LogEntry};
 pub use cairnlog_log::{
     ANY_QUEUE, AppendFuture, Batch, Completion, CompletionSink, FollowerInfo, MessageView,
     OnDamage, Pending, RecoveryReport, RemovedFiles, Scan, ScanOptions, StoreCheckpoint,
+    encode_batch, encode_batch_item,
 };
-pub use cairnlog_log::{encode_batch, encode_batch_item};
 pub use delivery::delay::{DelayQuery, DelayedMessage, DelayedMessages, Schedule};
 pub use delivery::group::{
     ConsumeMode, ConsumeOrder, ConsumeStatus, Consumer, ConsumerOptions, ConsumerWait, Delivery,

@@ -13,8 +13,7 @@ use super::succession::Successor;
 use crate::collections::{OrderedMap, OrderedSet};
 use crate::delivery::group::Groups;
 use crate::delivery::group::backlog::Selection;
-use crate::job_types::jobs::Effect;
-use crate::job_types::jobs::{JobQuery, JobSet};
+use crate::job_types::jobs::{Effect, JobQuery, JobSet};
 use crate::jobs::Revocation;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::{

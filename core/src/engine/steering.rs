@@ -229,7 +229,7 @@ impl Engine {
         if (set, change) == (JobSet::Ready, Change::Delete) && self.lacks_room_to_dispatch() {
             selection.before = began;
             for_room = self.delete_dispatched(selection, effect)?;
-            if effect == Effect::OnlyCount {
+            if !effect.applies() {
                 return Ok(for_room);
             }
         }
@@ -239,24 +239,24 @@ impl Engine {
         if change == Change::Delete && matches!(set, JobSet::Ready | JobSet::Retrying) {
             self.dispatch_appended()?;
         }
-        if effect == Effect::Apply
+        if effect.applies()
             && (set, change) == (JobSet::Ready, Change::Delete)
             && (self.keeps_jobs() || groups.offsets.start(group, topic).is_some())
             && groups.offsets.consumes(group, topic)
         {
             self.remember_deletion(selection)?;
         }
-        if effect == Effect::Apply && matches!(set, JobSet::Retrying | JobSet::Scheduled) {
+        if effect.applies() && matches!(set, JobSet::Retrying | JobSet::Scheduled) {
             self.check_room_for_rows(selection, change)?;
         }
         let letters = key.map_or(Which::Of(topic), |key| Which::WithKey { topic, key });
         let mut count = match (set, change) {
-            (JobSet::Dead, _) if effect == Effect::OnlyCount => {
+            (JobSet::Dead, _) if !effect.applies() => {
                 self.dead_letters(group)?.before(selection.before).count(groups, letters)
             }
             (JobSet::Dead, _) => self.change_letters(group, letters, change, selection.before),
             (JobSet::Ready, _) => Ok(0),
-            _ if effect == Effect::OnlyCount => self.change_rows(selection, |_, _, _| Ok(())),
+            _ if !effect.applies() => self.change_rows(selection, |_, _, _| Ok(())),
             (_, Change::Delete | Change::Cancel) => self.delete_rows(selection),
             (_, Change::Retry) => self.change_rows(selection, |table, rows, now_ms| {
                 rows.iter().try_for_each(|(row, message)| {
@@ -268,12 +268,8 @@ impl Engine {
             (JobSet::Ready | JobSet::Retrying, Change::Delete) => {
                 // A retry can have become due meanwhile.
                 writer.after_change(self.dispatch_appended())?;
-                count += selection.count_queued(
-                    self.job_source()?,
-                    groups,
-                    effect == Effect::Apply,
-                    false,
-                )?;
+                count +=
+                    selection.count_queued(self.job_source()?, groups, effect.applies(), false)?;
                 self.save_change()?;
             }
             (JobSet::Retrying | JobSet::Scheduled, Change::Retry) => {
@@ -284,12 +280,8 @@ impl Engine {
                     is_of_topic
                         && key.is_none_or(|key| failed().is_some_and(|it| it.record().has_key(key)))
                 };
-                count += groups.count_backoffs(
-                    group,
-                    is_meant,
-                    writer.clock.now(),
-                    effect == Effect::Apply,
-                );
+                count +=
+                    groups.count_backoffs(group, is_meant, writer.clock.now(), effect.applies());
             }
             _ => {}
         }
@@ -315,13 +307,12 @@ impl Engine {
         let groups = self.all_groups()?;
         let paused = self.cleaner.pause_moves();
         ready.before = ready.before.min(self.dispatching()?.dispatcher.dispatched().get());
-        if effect == Effect::Apply {
+        if effect.applies() {
             self.remember_deletion(ready)?;
         }
-        let count =
-            ready.count_queued(self.job_source()?, groups, effect == Effect::Apply, false)?;
+        let count = ready.count_queued(self.job_source()?, groups, effect.applies(), false)?;
         drop(paused);
-        if effect == Effect::Apply {
+        if effect.applies() {
             self.cleaner.remove_expired()?;
         }
         Ok(count)

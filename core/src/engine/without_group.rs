@@ -12,8 +12,7 @@ use crate::backend::Consuming;
 use crate::collections::OrderedMap;
 use crate::delivery::group::backlog::Selection;
 use crate::delivery::group::rules::record::{queue_offsets, was_there};
-use crate::job_types::jobs::Effect;
-use crate::job_types::jobs::JobState;
+use crate::job_types::jobs::{Effect, JobState};
 use crate::jobs::{Identity, JobProperties, RecordState, Revocation};
 use crate::runtime::error::Result;
 use crate::state::OffsetSet;
@@ -59,7 +58,7 @@ impl Engine {
         if ready.has_later_jobs(self.job_source()?)? {
             return Ok(None);
         }
-        if effect == Effect::OnlyCount {
+        if !effect.applies() {
             return Ok(Some(count));
         }
         writer.with_job_table_and_time(|table, now_ms| {
@@ -96,7 +95,7 @@ impl Engine {
         for job in &found {
             queues.entry(job.queue_id).or_default().insert(job.offsets.clone());
         }
-        if effect == Effect::Apply {
+        if effect.applies() {
             found.chunks(JOBS_PER_RECORD).try_for_each(|it| self.revoke_some(ready.topic, it))?;
             for (queue_id, offsets) in &queues {
                 groups.offsets.end_wait(None, ready.topic, *queue_id, offsets);

@@ -201,6 +201,12 @@ pub(crate) enum Effect {
     OnlyCount,
 }
 
+impl Effect {
+    pub(crate) fn applies(self) -> bool {
+        self == Self::Apply
+    }
+}
+
 /// Why one attempt of a job has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]

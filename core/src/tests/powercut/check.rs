@@ -44,7 +44,7 @@ pub(super) fn recovered(image: &Image, recorded: &Recorded, boot_id: u64) -> Res
     let root = tempfile::tempdir().unwrap();
     let disk = ModelDisk::plain(root.path(), image);
     let store = open_on(&disk, root.path(), &recorded.options, boot_id).map_err(say)?;
-    look_at_log(&store, &recorded.history.records)
+    check_log(&store, &recorded.history.records)
 }
 
 /// Opens an image and compares the store with the appended records and the promises.
@@ -61,7 +61,7 @@ pub(super) fn check(
     let history = &recorded.history;
     let opened = open_on(&disk, root, options, boot_id);
     let store = opened.map_err(|error| format!("it does not open: {error}"))?;
-    let found = look_at_log(&store, &history.records)?;
+    let found = check_log(&store, &history.records)?;
     let promised = history.records.partition_point(|record| record.end <= owed.durable);
     hold!(
         found.records >= promised.max(owed.records),
@@ -74,14 +74,14 @@ pub(super) fn check(
     let last = history.records[..found.records].last();
     let is_in_batch = last.is_some_and(|last| last.is_continued);
     hold!(!(options.append_batch_mark && is_in_batch), "the log ends with a part of a batch");
-    look_after(&disk, &store)?;
+    check_zeros_after_end(&disk, &store)?;
     if let Some(bytes) = &history.set_aside {
         let kept = disk.contents("lost+found");
         hold!(kept.iter().any(|(_, kept)| kept == bytes), "what was cut off was not kept");
     }
     let has_queues = options.consume_queue_enable;
-    look_at_queues(&store, &history.records, found, has_queues)?;
-    look_at_offsets(&store, recorded, owed)?;
+    check_queues(&store, &history.records, found, has_queues)?;
+    check_offsets(&store, recorded, owed)?;
     let appended = append(&store, &history.records, found)?;
     close(store)?;
     if depth == Depth::Opened {
@@ -96,9 +96,9 @@ pub(super) fn check(
     );
     let mut records = history.records[..found.records].to_vec();
     records.push(appended);
-    let again = look_at_log(&store, &records)?;
+    let again = check_log(&store, &records)?;
     hold!(again.records == records.len(), "{} records after closing, not one more", again.records);
-    look_at_queues(&store, &records, again, has_queues)?;
+    check_queues(&store, &records, again, has_queues)?;
     close(store)
 }
 
@@ -108,7 +108,7 @@ fn close(store: Store) -> Result<(), String> {
 
 /// Checks that the log has the appended records without a gap, from the beginning of a file to some
 /// record.
-fn look_at_log(store: &Store, records: &[Record]) -> Result<Found, String> {
+fn check_log(store: &Store, records: &[Record]) -> Result<Found, String> {
     let min = store.min_offset().get();
     let first = records.partition_point(|record| record.start < min);
     let mut next = first;
@@ -142,7 +142,7 @@ fn look_at_log(store: &Store, records: &[Record]) -> Result<Found, String> {
 
 /// Checks that there are only zeros after the end of the log. Other bytes could come back as
 /// records later.
-fn look_after(disk: &ModelDisk, store: &Store) -> Result<(), String> {
+fn check_zeros_after_end(disk: &ModelDisk, store: &Store) -> Result<(), String> {
     let end = store.max_offset().get();
     for (name, bytes) in disk.contents("commitlog") {
         let start: u64 = name.parse().map_err(|_| format!("a file {name} in the log"))?;
@@ -155,7 +155,7 @@ fn look_after(disk: &ModelDisk, store: &Store) -> Result<(), String> {
 
 /// Checks that each queue continues after its last record. If the store has queues, each record of
 /// the log must be in its queue and under its key, and there must be no others.
-fn look_at_queues(
+fn check_queues(
     store: &Store,
     records: &[Record],
     found: Found,
@@ -176,7 +176,7 @@ fn look_at_queues(
         let next = store.next_queue_offset(topic, queue_id).get();
         hold!(next == end, "queue {topic} {queue_id} goes on at {next}, not {end}");
         if has_queues {
-            look_at_queue(store, topic, queue_id, &expected)?;
+            check_queue(store, topic, queue_id, &expected)?;
         }
     }
     if !has_queues {
@@ -195,7 +195,7 @@ fn look_at_queues(
     Ok(())
 }
 
-fn look_at_queue(
+fn check_queue(
     store: &Store,
     topic: &str,
     queue_id: i32,
@@ -237,7 +237,7 @@ fn look_at_queue(
 
 /// Checks that the committed offsets are as new as promised, unless the queue has lost the messages
 /// before them.
-fn look_at_offsets(store: &Store, recorded: &Recorded, owed: &Owed) -> Result<(), String> {
+fn check_offsets(store: &Store, recorded: &Recorded, owed: &Owed) -> Result<(), String> {
     for (&queue_id, &greatest) in &recorded.history.committed {
         let found = store.consumer_offset(GROUP, TOPIC, queue_id).map_err(say)?;
         let found = found.map(QueueOffset::get);

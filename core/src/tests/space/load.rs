@@ -222,11 +222,11 @@ impl<'d> Load<'d> {
     fn pass_time(&self, ms: i64) {
         self.clock.advance_wall_and_steady(ms);
         self.clock.advance_monotonic(ms.cast_unsigned());
-        self.let_reader_look();
+        self.let_reader_refresh();
     }
 
     /// Does what the reader's thread does in real time.
-    fn let_reader_look(&self) {
+    fn let_reader_refresh(&self) {
         self.reader.iter().for_each(|reader| reader.watched.list_now());
     }
 
@@ -241,7 +241,7 @@ impl<'d> Load<'d> {
     }
 
     pub(super) fn settle(&self) {
-        self.let_reader_look();
+        self.let_reader_refresh();
         if !self.options.consume_queue_enable {
             return self.store.flush().unwrap();
         }
@@ -364,7 +364,7 @@ impl<'d> Load<'d> {
     fn restart(&mut self) {
         self.unless_full(self.store.close());
         // Until the reader looks, the files that retention has just deleted keep their space.
-        self.let_reader_look();
+        self.let_reader_refresh();
         self.store = open(self.disk, &self.options, &self.clock);
     }
 }

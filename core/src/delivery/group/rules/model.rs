@@ -432,7 +432,7 @@ impl World {
     }
 
     /// Members that were not woken have nothing to do.
-    fn look_asleep(&mut self) {
+    fn check_sleeping_members(&mut self) {
         for id in self.members.keys().copied().collect::<Vec<_>>() {
             if self.members[&id].reading.is_none() && !self.is_awake(id) {
                 self.wait(id);
@@ -690,7 +690,7 @@ proptest! {
                 }
                 _ => {}
             }
-            world.look_asleep();
+            world.check_sleeping_members();
         }
         if settles {
             world.settle();

@@ -4,7 +4,7 @@ use cairnlog::Message;
 use cairnlog::fuzzing::{Place, answered, encode_record};
 
 use crate::input::Input;
-use crate::record::look_at;
+use crate::record::read_all_fields;
 
 /// Reads any bytes, or builds answers, reads them again and damages them.
 pub fn run(bytes: &[u8]) {
@@ -19,7 +19,7 @@ pub fn run(bytes: &[u8]) {
 /// The code of each answer, with the bodies of its records.
 fn read(frames: &[u8]) -> Vec<(i64, Vec<Vec<u8>>)> {
     let body = |message: &cairnlog::MessageView| {
-        look_at(&message.record());
+        read_all_fields(&message.record());
         message.record().body().to_vec()
     };
     answered(frames).iter().map(|(code, found)| (*code, found.iter().map(body).collect())).collect()

@@ -9,7 +9,7 @@ use cairnlog::{
     ReadRequest, RecoveryReport, Status, Store, StoreOptions, TimeBoundary,
 };
 
-use crate::record::look_at;
+use crate::record::read_all_fields;
 
 /// The most reads of one queue, because a damaged queue may claim any number of messages.
 const MAX_READS: usize = 64;
@@ -30,7 +30,7 @@ pub struct Found {
 ///
 /// The error with which the store refuses to open.
 pub fn open_twice(directory: &Path, options: &StoreOptions) -> Result<Found, Error> {
-    look_from_outside(directory, options);
+    read_without_opening(directory, options);
     let planned = Store::plan_recovery(directory, options);
     let store = match Store::open(directory, options) {
         Ok(store) => store,
@@ -89,7 +89,7 @@ fn close(store: &Store) -> bool {
 }
 
 /// Reads the directory from outside, without changes.
-fn look_from_outside(directory: &Path, options: &StoreOptions) {
+fn read_without_opening(directory: &Path, options: &StoreOptions) {
     if let Ok(reader) = LogReader::open(directory) {
         let entries = reader.entries(reader.min_offset());
         for entry in entries.take(100_000).flatten() {
@@ -115,7 +115,7 @@ fn look_from_outside(directory: &Path, options: &StoreOptions) {
 
 /// Checks that a returned message can be decoded. If its CRC was verified, it must be correct.
 fn check(message: &MessageView, verified: bool) {
-    look_at(&message.record());
+    read_all_fields(&message.record());
     let offset = message.physical_offset().get();
     let how = if verified { Check::Crc } else { Check::Structure };
     let again = decode_record(message.bytes(), offset, how);

@@ -34,7 +34,7 @@ fn any_bytes(input: &mut Input<'_>) {
         assert!(strict.is_none(), "a record whose CRC is right has no structure");
         return;
     };
-    look_at(&loose);
+    read_all_fields(&loose);
     assert_eq!(loose.physical_offset().get(), offset);
     assert!(loose.bytes().len() <= bytes.len());
     // The bytes after a record must not change the result.
@@ -48,7 +48,7 @@ fn any_bytes(input: &mut Input<'_>) {
 }
 
 /// Reads every field. No field may be outside the record.
-pub fn look_at(record: &RecordView<'_>) {
+pub fn read_all_fields(record: &RecordView<'_>) {
     let bytes = record.bytes().as_ptr_range();
     for part in [record.body(), record.topic_bytes(), record.properties_raw()] {
         let part = part.as_ptr_range();
@@ -131,7 +131,7 @@ fn round_trip(input: &mut Input<'_>, record_crc: bool) {
     };
     let record = decode_record(&bytes, place.physical_offset, Check::Crc).expect("our own record");
     assert_eq!(record.bytes(), bytes);
-    look_at(&record);
+    read_all_fields(&record);
     compare(&record, &message, &fields);
     let body_start = record.body().as_ptr().addr() - bytes.as_ptr().addr();
     let body = body_start..body_start + record.body().len();
@@ -168,7 +168,7 @@ fn damage(bytes: &[u8], at: usize, change: u8, place: &Place, body: Range<usize>
     let Some(found) = decode_record(&damaged, place.physical_offset, Check::Crc) else {
         return;
     };
-    look_at(&found);
+    read_all_fields(&found);
     assert!(!body.contains(&at), "a wrong byte of the body at {at} went unnoticed");
     let end = bytes.len().saturating_sub(RECORD_CRC_BYTES);
     // If the wrong byte is before the CRC's property or in its name, that property can become an

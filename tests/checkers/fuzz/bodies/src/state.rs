@@ -45,17 +45,17 @@ fn in_a_directory(name: &str, content: &[u8], backup: Option<&[u8]>, good: bool)
         assert!(!good, "a file that can be read was refused");
     };
     match ConsumerOffsets::read(directory.path()) {
-        Ok(offsets) => look_at_offsets(&offsets),
+        Ok(offsets) => read_all_offsets(&offsets),
         Err(error) => refused(error.status()),
     }
     match Topics::read(directory.path()) {
-        Ok(topics) => look_at_topics(&topics),
+        Ok(topics) => read_all_topics(&topics),
         Err(error) => refused(error.status()),
     }
 }
 
 /// Checks that a look-up finds each listed offset of a group.
-pub fn look_at_offsets(offsets: &ConsumerOffsets) {
+pub fn read_all_offsets(offsets: &ConsumerOffsets) {
     for group in offsets.groups() {
         for (topic, queue_id, next) in offsets.queues_of(&group) {
             assert_eq!(offsets.get(&group, &topic, queue_id), Some(next));
@@ -64,7 +64,7 @@ pub fn look_at_offsets(offsets: &ConsumerOffsets) {
 }
 
 /// Checks that each listed name has a topic with that name.
-pub fn look_at_topics(topics: &Topics) {
+pub fn read_all_topics(topics: &Topics) {
     for name in topics.names() {
         let config = topics.get(&name).expect("a topic that is listed");
         assert_eq!(config.topic, name);
