@@ -129,7 +129,7 @@ stock-judge:
 # --- Parts of `make test` -------------------------------------------------------------------------
 
 # Runs the tests in Rust. Each must leave no thread, descriptor, mapping or file. `make test` runs
-# PIECE=product, which are the tests of an exclusive store and of the tool. `make check` runs
+# PIECE=product, which has most tests of an exclusive store and of the tool. `make check` runs
 # PIECE=others. ALL=1 runs both, and those that are marked as slow. NAME and REPEAT are as for
 # `quick`. Writes target/rust.json, or target/rust.PIECE.json.
 rust: programs
@@ -139,7 +139,7 @@ rust: programs
 # Runs the tests of the Python package. `make check` runs PIECE=others, which has those with several
 # processes or a full disk. PIECE=a-e runs the other files that have such a letter after `test_`.
 python_tests = $(sort $(patsubst python/%,%,$(wildcard $(1:%=python/tests/test_%*.py))))
-python_others = $(call python_tests,removal replication shared)
+python_others = $(call python_tests,removal replication shared task_children task_worker)
 python_files = $(if $(filter others,$(PIECE)),$(python_others),\
 	$(filter-out $(python_others),$(call python_tests,[$(PIECE)])))
 python: python-package

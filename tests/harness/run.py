@@ -37,6 +37,8 @@ ROOT = Path(__file__).resolve().parents[2]
 # The number of parts that run at a time. They often wait: for the disk, for downloads and for time
 # to pass.
 LANES = max(4, (os.cpu_count() or 2) // 2)
+# The parts of the long tier start brokers and many workers.
+LONG_LANES = max(3, (os.cpu_count() or 2) // 2)
 SHOWN_LINES = 60
 # How the test programs report a failure, and how many such lines the summary has for a part.
 FAILURE = re.compile(r"^(?:FAILED|\[?ERROR|error)\b.{0,250}", re.MULTILINE)
@@ -112,6 +114,7 @@ class Run:
     ) -> None:
         self.logs = logs
         self.record = record
+        self.lane_count = LONG_LANES if record else LANES
         self.progress = progress
         self.waiting = parts
         self.running: dict[Future[Result], Part] = {}
@@ -129,7 +132,7 @@ class Run:
         """Runs parts until none is left. After Ctrl-C, it only waits for those that are running."""
         # The terminal sends Ctrl-C to the running parts, too.
         earlier_handler = signal.signal(signal.SIGINT, self._stop)
-        with ThreadPoolExecutor(LANES) as lanes:
+        with ThreadPoolExecutor(self.lane_count) as lanes:
             self._fill(lanes)
             while self.running:
                 ended, _ = wait(self.running, return_when=FIRST_COMPLETED)
@@ -143,7 +146,9 @@ class Run:
 
     def _fill(self, lanes: ThreadPoolExecutor) -> None:
         """Starts as many parts as can run now."""
-        while len(self.running) < LANES and not self.is_stopped and (part := self._next()):
+        while (
+            len(self.running) < self.lane_count and not self.is_stopped and (part := self._next())
+        ):
             self._start(part, lanes)
         self.progress.running(" and ".join(part.name for part in self.running.values()))
 

@@ -39,8 +39,11 @@ ALL_TESTS = ("all-tests",)
 PARTS = ("quick", "rust", "rust.product", "rust.others")
 # `make test` runs these programs. They use the engine as it is built for the demo.
 PRODUCT = ("core/store/", "cli/tool/")
-# `make check` repeats their tests in this role.
-SECOND_ROLE = "::client"
+# It leaves these of their tests to `make check`: the second role, long logs, benchmarks, and tests
+# that repeat their steps for each kind of damage or each command.
+LEFT_TO_CHECK = re.compile(
+    r"::client$|/(?:footprint|bench|damage|reader_with_damaged_metrics|log_alone)::"
+)
 
 
 def functions_of(executable: str, package: Path) -> dict[str, str]:
@@ -106,7 +109,7 @@ def is_slow(test: Test) -> bool:
 
 
 def is_in_part(test: Test, part: str) -> bool:
-    is_product = test.name.startswith(PRODUCT) and not test.name.endswith(SECOND_ROLE)
+    is_product = test.name.startswith(PRODUCT) and not LEFT_TO_CHECK.search(test.name)
     is_in_piece = {"rust.product": is_product, "rust.others": not is_product}.get(part, True)
     return is_in_piece and not is_slow(test)
 

@@ -15,6 +15,8 @@ use load::Load;
 
 const SEED: &str = "CAIRNLOG_SEED";
 const SEEDS: &str = "CAIRNLOG_SPACE_SEEDS";
+/// Its backlog has large jobs, so few of them fill the disk.
+const SEED_OF_SHORT_BACKLOG: u64 = 126;
 
 #[test]
 #[cfg_attr(
@@ -34,6 +36,10 @@ fn only_what_the_rule_allows_is_deleted_and_appends_work_again() {
         });
         with.zip(without).is_none_or(|(with, without)| !with.agrees_with(&without))
     };
-    let failed: Vec<_> = (first..first + number(SEEDS).unwrap_or(2)).filter(has_failed).collect();
+    let seeds: Vec<_> = match number(SEEDS) {
+        Some(count) => (first..first + count).collect(),
+        None => (first..first + 5).chain([SEED_OF_SHORT_BACKLOG]).collect(),
+    };
+    let failed: Vec<_> = seeds.into_iter().filter(has_failed).collect();
     assert!(failed.is_empty(), "seeds {failed:?} failed; repeat one with {SEED}=... {SEEDS}=1");
 }
