@@ -5,7 +5,6 @@ use std::{fmt, slice};
 
 /// A block with more entries is split in two.
 const MAX_BLOCK_ENTRIES: usize = if cfg!(test) { 8 } else { 128 };
-const HALF_BLOCK_ENTRIES: usize = MAX_BLOCK_ENTRIES / 2;
 
 /// A map in the order of its keys. Its methods are those of `BTreeMap` with the same names.
 ///
@@ -106,19 +105,15 @@ impl<K, V> OrderedMap<K, V> {
 
     fn insert_at(&mut self, position: Position, key: K, value: V) -> &mut V {
         let Position { mut block, mut index } = position;
-        // Both cases share one `insert`, because each call of `Vec` is compiled for each map.
-        let new_block = match self.blocks.get_mut(block) {
-            None => Some((0, Vec::new())),
-            Some(full) if full.len() == MAX_BLOCK_ENTRIES => {
-                Some((block + 1, full.split_off(HALF_BLOCK_ENTRIES)))
-            }
-            Some(_) => None,
-        };
-        if let Some((at, entries)) = new_block {
-            self.blocks.insert(at, entries);
-            if index > HALF_BLOCK_ENTRIES {
+        if self.blocks.is_empty() {
+            self.blocks.push(Vec::new());
+        } else if self.blocks[block].len() == MAX_BLOCK_ENTRIES {
+            let half = MAX_BLOCK_ENTRIES / 2;
+            let second_half = self.blocks[block].split_off(half);
+            self.blocks.insert(block + 1, second_half);
+            if index > half {
                 block += 1;
-                index -= HALF_BLOCK_ENTRIES;
+                index -= half;
             }
         }
         self.blocks[block].insert(index, (key, value));
