@@ -271,8 +271,8 @@ installed: venv
 # directory, and refuse a cluster by name.
 without-cluster: bare = $(CARGO_TARGET_DIR)/without-cluster
 without-cluster:
-	CARGO_TARGET_DIR=$(bare) RUSTFLAGS=-Dwarnings $(CARGO) build --locked --no-default-features \
-		--config profile.dev.package.cairnlog.opt-level=0 \
+	CARGO_TARGET_DIR=$(bare) CARGO_PROFILE_DEV_OPT_LEVEL=0 RUSTFLAGS=-Dwarnings \
+		$(CARGO) build --locked --no-default-features \
 		--config profile.dev.package.cairnlog-log.opt-level=0 \
 		-p cairnlog-cli -p cairnlog-ffi -p cairnlog-jni -p cairnlog-python
 	rm -rf $(bare)/store

@@ -32,7 +32,7 @@ import pathlib
 from harness import run
 from harness.tiers import Part
 run.ROOT = pathlib.Path.cwd()
-run.LANES = 1
+run.LANES = run.LONG_LANES = 1
 run.TIERS["test-long"] = (
     Part("first", ("programs",)),
     *Part("second", needs=("tool",)).in_pieces("a", "b"),
