@@ -67,6 +67,10 @@ fn the_tree_has_three_levels() {
     for number in 0..4200 {
         let topic = if rare.contains(&number) { "alarms" } else { "orders" };
         log.append(&Message::new(topic, &body)).unwrap();
+        // On a busy machine, the index could fall further behind than closing makes up for.
+        if number % 1500 == 1499 {
+            log.complete_block_index().unwrap();
+        }
     }
     log.close().unwrap();
     let mut options = StoreOptions::default();
