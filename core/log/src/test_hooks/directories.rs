@@ -8,12 +8,17 @@ use crate::sys::disk::{Access, Disk, IfExists, OsDisk};
 /// Copies the content of a directory, and keeps the holes in files. Leaves out sockets, and what an
 /// open store removes in the meantime.
 pub fn copy_directory(source: &Path, target: &Path) {
+    assert!(source.is_dir(), "{} is no directory", source.display());
+    copy_if_present(source, target);
+}
+
+pub(super) fn copy_if_present(source: &Path, target: &Path) {
     let Some(names) = OsDisk.names(source).if_exists().unwrap() else { return };
     std::fs::create_dir_all(target).unwrap();
     for name in names {
         let path = source.join(&name);
         if path.is_dir() {
-            copy_directory(&path, &target.join(name));
+            copy_if_present(&path, &target.join(name));
         } else if path.is_file() {
             copy_file(&path, &target.join(name));
         }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::PATIENCE;
-use super::directories::copy_directory;
+use super::directories::copy_if_present;
 use super::fault_disk::{FaultDisk, TestClock};
 use crate::checkpoint::{self, Notes};
 use crate::opening::Environment;
@@ -97,7 +97,7 @@ impl<T: Tested> Scene<T> {
     /// the process.
     pub fn copy(&self) -> Self {
         let copy = self.in_new_directory();
-        copy_directory(self.path(), copy.path());
+        copy_if_present(self.path(), copy.path());
         copy
     }
 
