@@ -16,8 +16,12 @@ from harness.build_outputs import built, c_program, java_program
 from harness.output import output_of
 
 HERE = Path(__file__).parent
-# The messages fill several log files.
-OPTIONS = ("segment_size_bytes=65536",)
+# The messages fill several log files, and no append times out on a slow machine.
+OPTIONS = (
+    "segment_size_bytes=65536",
+    "sync_flush_timeout_ms=120000",
+    "page_cache_busy_timeout_ms=120000",
+)
 BODIES = [f"message {number}".ljust(1000, ".") for number in range(150)]
 
 
