@@ -146,7 +146,7 @@ python: python-package
 	python/run-tests.sh test $(if $(PIECE),$(python_files))
 
 # Kills a writer in each language, and runs the producer, the worker and the admin program of its
-# page. `make check` runs PIECE=scans, which compares a table of scans in all languages.
+# page. `make check` runs PIECE=scans, which compares the scans and tails of all languages.
 languages: python-package
 	$(pytest)
 

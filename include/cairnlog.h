@@ -2637,11 +2637,8 @@ void cairn_queue_ids_free(struct cairn_queue_ids *queue_ids);
 // their sync and waits for it, also with a timeout of 0. `read_uncommitted` turns that off.
 //
 // If messages that the tail has not returned are gone, this call or `cairn_tail_next` gives
-// `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`, unless `strict_tail` is off. `from_offset` 0 is the oldest
-// message.
-//
-// If the queue ends before `from_offset`, as in a restored backup, the tail begins at the end, and
-// the store logs a warning.
+// `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`, unless `strict_tail` is off. So does this call if the
+// queue ends before `from_offset`, as in a restored backup. `from_offset` 0 is the oldest message.
 CAIRN_MUST_CHECK
 cairn_status cairn_tail_open(const struct cairn_store *store,
                              struct cairn_str topic,
@@ -2669,9 +2666,9 @@ cairn_status cairn_tail_open_topic(const struct cairn_store *store,
 // Reads the next messages, at most `max_messages`. If there is none yet, waits for the first one
 // only.
 //
-// When the time runs out or another thread closes the store, the batch is empty with
-// `CAIRN_READ_OUTCOME_OFFSET_OVERFLOW_ONE`. Later calls on a closed store give
-// `CAIRN_STATUS_STORE_CLOSED`.
+// When the time runs out, or another thread closes the store while the tail waits at its end, the
+// batch is empty with `CAIRN_READ_OUTCOME_OFFSET_OVERFLOW_ONE`. A close that leaves messages unread
+// gives `CAIRN_STATUS_STORE_CLOSED`, and so do all calls on a closed store.
 CAIRN_MUST_CHECK
 cairn_status cairn_tail_next(const struct cairn_tail *tail,
                              size_t max_messages,
@@ -2796,6 +2793,17 @@ CAIRN_MUST_CHECK
 cairn_status cairn_cursor_get(const struct cairn_cursor *cursor,
                               size_t index,
                               struct cairn_message_view *out_view);
+
+// Makes a batch of `count` messages of the last `cairn_cursor_next`, from the index `first` on.
+// These stay valid until you free the batch. Its offsets are -1.
+//
+// Also in cairnlog-lite.
+CAIRN_MUST_CHECK
+cairn_status cairn_cursor_keep(const struct cairn_cursor *cursor,
+                               size_t first,
+                               size_t count,
+                               struct cairn_batch **out_batch,
+                               struct cairn_error **out_error);
 
 // Returns the offset at which the next read continues, after all messages that the cursor has
 // returned. It is a queue offset after `cairn_cursor_open_queue`, and otherwise a physical offset.

@@ -217,7 +217,7 @@ template <typename Pairs> OwnedOptions store_options(const Pairs &options) {
 
 // A message to append. It refers to its texts, so they must exist until the append returns.
 struct Message {
-    std::string_view topic;
+    std::string_view topic = {};
     std::string_view body = {};
     std::string_view tag = {};
     std::vector<std::string_view> keys = {};
@@ -700,12 +700,12 @@ private:
 // cairn_scan_options.
 struct ScanOptions {
     // Without it, the cursor begins at the oldest message, or in reverse at the end of the log.
-    std::optional<std::int64_t> from_offset;
-    std::optional<std::int64_t> until;
+    std::optional<std::int64_t> from_offset = {};
+    std::optional<std::int64_t> until = {};
     // Empty for all topics.
-    std::string topic;
+    std::string topic = {};
     // Tags such as "new || paid", or a condition. Empty for all messages.
-    std::string filter;
+    std::string filter = {};
     bool reverse = false;
     bool durable = false;
     cairn_on_damage on_damage = CAIRN_ON_DAMAGE_FAIL;
@@ -751,19 +751,31 @@ public:
     // Moves to the next message, and waits for it. Returns false if the time runs out. A later call
     // continues with new messages.
     bool next(std::chrono::milliseconds timeout = {}) {
-        if (is_reverse_ && timeout.count() > 0) {
-            throw Error(CAIRN_STATUS_INVALID_ARGUMENT, "a reverse scan cannot wait");
-        }
+        check_may_wait(timeout);
         if (++index_ < count_) {
             return true;
         }
-        index_ = 0;
-        offset_before_read_ = cairn_cursor_offset(get());
         // The reads grow from one message on, so that a first match needs no search for a second.
-        read_size_ = read_size_ < messages_.size() / 2 ? 2 * read_size_ + 1 : messages_.size();
-        detail::run(cairn_cursor_next, get(), read_size_, detail::milliseconds(timeout),
-                    messages_.data(), &count_);
+        read_size_ = std::min(2 * read_size_ + 1, max_read_ahead);
+        read(read_size_, timeout);
         return count_ > 0;
+    }
+
+    // Returns up to `most` messages, and waits only for the first one. None if the time runs out.
+    // They stay valid after later calls. The last one is then the present message.
+    std::vector<MessageView> next_many(std::size_t most, std::chrono::milliseconds timeout = {}) {
+        check_may_wait(timeout);
+        if (most == 0) {
+            throw Error(CAIRN_STATUS_INVALID_ARGUMENT, "most is zero");
+        }
+        std::size_t first = index_ + 1;
+        if (first >= count_) {
+            read(std::min(most, max_read), timeout);
+            first = 0;
+        }
+        const std::size_t count = std::min(most, count_ - first);
+        index_ = count == 0 ? 0 : first + count - 1;
+        return messages_of(detail::ask<cairn_batch *>(cairn_cursor_keep, get(), first, count));
     }
 
     // Where a later cursor resumes: after the present message. It is a queue offset for the cursor
@@ -826,6 +838,23 @@ public:
     }
 
 private:
+    static constexpr std::size_t max_read_ahead = 64;
+    static constexpr std::size_t max_read = 1 << 16;
+
+    void check_may_wait(std::chrono::milliseconds timeout) const {
+        if (is_reverse_ && timeout.count() > 0) {
+            throw Error(CAIRN_STATUS_INVALID_ARGUMENT, "a reverse scan cannot wait");
+        }
+    }
+
+    void read(std::size_t most, std::chrono::milliseconds timeout) {
+        messages_.resize(std::max(most, messages_.size()));
+        index_ = 0;
+        offset_before_read_ = cairn_cursor_offset(get());
+        detail::run(cairn_cursor_next, get(), most, detail::milliseconds(timeout), messages_.data(),
+                    &count_);
+    }
+
     // These two lack a compressed body.
     const cairn_cursor_message &present() const {
         if (index_ >= count_) {
@@ -877,7 +906,8 @@ private:
     bool is_of_queue_;
     bool is_reverse_ = false;
     std::int64_t offset_before_read_ = 0;
-    mutable std::vector<cairn_cursor_message> messages_ = std::vector<cairn_cursor_message>(64);
+    mutable std::vector<cairn_cursor_message> messages_ =
+        std::vector<cairn_cursor_message>(max_read_ahead);
     std::size_t read_size_ = 0;
     std::size_t count_ = 0;
     std::size_t index_ = 0;

@@ -8,9 +8,8 @@ pub use cairnlog_log::bindings::*;
 // Holds a store or a reader, and checks a message before it is appended.
 pub use crate::store::{MessageCheck, StoreHandle};
 
-// Reads a queue or a topic as it grows.
-pub use crate::delivery::read::{LostQueueWait, TailRules};
-pub use crate::store::AnyTail;
+// Reads all queues of a topic as they grow.
+pub use crate::delivery::read::TopicTail;
 
 // Runs listeners and relays on the threads of another language.
 pub use crate::delivery::group::{ListenerLoop, OverdueCall, errors_of};

@@ -1,10 +1,9 @@
 //! Reads many messages in one call, into an array of the caller.
 
-use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use engine::bindings::{AnyTail, Origin, StoreHandle};
+use engine::bindings::{Call, Origin, ReadAhead, ReadInto, Source, StoreHandle};
 use engine::{Error, MessageView, PhysicalOffset, Result, Status};
 
 use crate::arguments::{invalid, null_argument, physical_offset, queue_offset, wait_limit};
@@ -13,8 +12,7 @@ use crate::error::cairn_error;
 use crate::fence::Fence;
 #[cfg(not(cairnlog_lite))]
 use crate::filter::cairn_filter;
-use crate::read::cairn_message_view;
-use crate::read::uncompressed_body;
+use crate::read::{cairn_batch, cairn_message_view, uncompressed_body};
 use crate::sanitizer::Order;
 use crate::scan_options::{cairn_scan_options, open_scan};
 use crate::status::cairn_status;
@@ -31,11 +29,11 @@ pub struct cairn_cursor {
     store: Weak<StoreHandle>,
     fence: Fence,
     origin: Origin,
-    following: AnyTail,
+    reader: Box<ReadAhead>,
+    /// The topic and the queue id, if it reads one queue.
+    queue: Option<(String, i32)>,
     /// The messages of the last call. They keep the files to which the caller has pointers.
     messages: Vec<MessageView>,
-    /// Messages that were read, but not returned, because a compressed body has ended the call.
-    held_back: VecDeque<MessageView>,
     has_lazy_body: bool,
 }
 
@@ -82,14 +80,14 @@ impl From<&MessageView> for cairn_cursor_message {
 }
 
 impl cairn_cursor {
-    fn new(store: &cairn_store, following: AnyTail) -> Self {
+    fn new(store: &cairn_store, source: impl Source + 'static) -> Self {
         Self {
             store: Arc::downgrade(&store.opened),
             fence: store.fence.clone(),
             origin: Origin::here(),
-            following,
+            reader: Box::new(ReadAhead::new(source)),
+            queue: None,
             messages: Vec::new(),
-            held_back: VecDeque::new(),
             has_lazy_body: false,
         }
     }
@@ -110,40 +108,24 @@ impl cairn_cursor {
     fn commit(&self, offset: Option<PhysicalOffset>) -> Result<()> {
         let _inside = self.fence.enter();
         self.check()?;
-        match &self.following {
-            AnyTail::Topic(scan) => {
-                let end = self.held_back.front().map_or(scan.offset(), |it| it.physical_offset());
-                match offset {
-                    Some(offset) if offset > end && scan.held_name().is_some() => {
-                        Err(Error::new(Status::OffsetOutOfRange, "the cursor has not read so far")
-                            .expected(format!("at most {end}"), offset))
-                    }
-                    _ => scan.commit_at(offset.unwrap_or(end)),
-                }
-            }
-            #[cfg(not(cairnlog_lite))]
-            AnyTail::Queue(_) => Err(engine::Scan::refusal_to_commit()),
-        }
+        self.reader.prepare_commit(offset)?()
     }
 
     /// Replaces the messages with the next ones.
     fn read(&mut self, max_messages: usize, timeout: Duration) -> Result<()> {
         let _inside = self.fence.enter();
         self.check().inspect_err(|_| self.messages.clear())?;
-        if !self.held_back.is_empty() {
-            self.messages.clear();
-            self.messages.extend(self.held_back.drain(..max_messages.min(self.held_back.len())));
-            return Ok(());
-        }
-        let read = self.following.refill(&mut self.messages, max_messages, timeout);
+        let read = Call::new(timeout).run(|call| {
+            let sink = ReadInto::Views { views: &mut self.messages, max: max_messages };
+            self.reader.step(call, usize::MAX, sink)
+        });
         if self.messages.is_empty() {
-            // A store that closes during the read takes its files away. That is no damage, and not
-            // the end of the log.
+            // A close also ends a wait at the end of the log.
             self.check()?;
         } else {
             Order::Messages.acquire();
         }
-        read
+        read.map(drop)
     }
 
     /// Decompresses the bodies of the messages, and holds back those that this call cannot return.
@@ -178,17 +160,7 @@ impl cairn_cursor {
     }
 
     fn hold_back_from(&mut self, index: usize) {
-        self.messages.drain(index..).rev().for_each(|message| self.held_back.push_front(message));
-    }
-
-    /// The offset after all messages that the cursor has returned.
-    fn offset(&self) -> i64 {
-        match (self.held_back.front(), &self.following) {
-            (None, following) => following.offset(),
-            #[cfg(not(cairnlog_lite))]
-            (Some(next), AnyTail::Queue(tail)) => tail.offset_of(next).to_i64(),
-            (Some(next), AnyTail::Topic(scan)) => scan.offset_before(next).to_i64(),
-        }
+        self.messages.drain(index..).rev().for_each(|message| self.reader.put_back(message));
     }
 }
 
@@ -212,7 +184,7 @@ pub unsafe extern "C" fn cairn_cursor_open(
         let from = physical_offset(from_offset, "from_offset")?;
         let _inside = store.fence.enter();
         let scan = store.opened.scan_from(from)?;
-        out_cursor.give(cairn_cursor::new(store, AnyTail::Topic(scan)));
+        out_cursor.give(cairn_cursor::new(store, scan));
         Ok(())
     })
 }
@@ -234,7 +206,7 @@ pub unsafe extern "C" fn cairn_cursor_open_with(
         let _inside = store.fence.enter();
         // SAFETY: the caller gives the same guarantee.
         let scan = unsafe { open_scan(store, options, true) }?;
-        out_cursor.give(cairn_cursor::new(store, AnyTail::Topic(scan)));
+        out_cursor.give(cairn_cursor::new(store, scan));
         Ok(())
     })
 }
@@ -286,7 +258,8 @@ pub unsafe extern "C" fn cairn_cursor_open_queue(
         let filter = cairn_filter::engine_filter(optional!(filter));
         let _inside = store.fence.enter();
         let tail = store.opened.tail(topic, queue_id, from, filter)?;
-        out_cursor.give(cairn_cursor::new(store, AnyTail::Queue(tail)));
+        let queue = Some((topic.to_owned(), queue_id));
+        out_cursor.give(cairn_cursor { queue, ..cairn_cursor::new(store, tail) });
         Ok(())
     })
 }
@@ -338,14 +311,9 @@ pub unsafe extern "C" fn cairn_cursor_next(
             if fields.body.data.is_null() && !cursor.has_lazy_body {
                 fields.body = cairn_bytes::of(message.try_body()?);
             }
-            #[cfg(not(cairnlog_lite))]
-            let fields = match &cursor.following {
-                AnyTail::Queue(tail) => cairn_cursor_message {
-                    queue_offset: tail.offset_of(message).to_i64(),
-                    ..fields
-                },
-                AnyTail::Topic(_) => fields,
-            };
+            if let Some((topic, queue_id)) = &cursor.queue {
+                fields.queue_offset = message.offset_as_read_from(topic, *queue_id).to_i64();
+            }
             // SAFETY: the caller guarantees that the array has room for `max_messages` elements.
             unsafe { out_messages.wrapping_add(index).write(fields) };
         }
@@ -387,12 +355,33 @@ pub unsafe extern "C" fn cairn_cursor_get(
     })
 }
 
+/// Makes a batch of `count` messages of the last `cairn_cursor_next`, from the index `first` on.
+/// These stay valid until you free the batch. Its offsets are -1.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_cursor_keep(
+    cursor: *const cairn_cursor,
+    first: usize,
+    count: usize,
+    out_batch: *mut *mut cairn_batch,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_batch = require!(out out_batch).clear();
+        let all = &require!(cursor).messages;
+        let too_few = || invalid(format!("the cursor has only {} messages", all.len()));
+        let kept = all.get(first..first.saturating_add(count)).ok_or_else(too_few)?;
+        out_batch.give(cairn_batch::looked_up(kept.to_vec()));
+        Ok(())
+    })
+}
+
 /// Returns the offset at which the next read continues, after all messages that the cursor has
 /// returned. It is a queue offset after `cairn_cursor_open_queue`, and otherwise a physical offset.
 /// Keep it to open a cursor there after a restart. NULL gives -1.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_cursor_offset(cursor: *const cairn_cursor) -> i64 {
-    value!(-1, |cursor| cursor.offset())
+    value!(-1, |cursor| cursor.reader.position().cast_signed())
 }
 
 /// Saves the position of a cursor with a name, and syncs it. The next cursor with that name begins
@@ -442,7 +431,7 @@ pub unsafe extern "C" fn cairn_cursor_skipped(
     out_end_offset: *mut i64,
 ) -> bool {
     value!(false, {
-        let range = optional!(cursor)?.following.skipped().get(index)?;
+        let range = optional!(cursor)?.reader.skipped().get(index)?;
         optional!(out out_begin_offset).inspect(|out| out.set(range.start.to_i64()));
         optional!(out out_end_offset).inspect(|out| out.set(range.end.to_i64()));
         Some(true)

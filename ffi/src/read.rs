@@ -48,7 +48,6 @@ enum Messages {
     Delivered(Vec<Delivered>, Recipient),
 }
 
-#[cfg(not(cairnlog_lite))]
 impl cairn_batch {
     /// Messages from a queue. `range` has its first queue offset and its end.
     pub(crate) fn of_queue(
@@ -60,14 +59,17 @@ impl cairn_batch {
         Self { messages: Messages::Many(messages), outcome, next_offset, range }
     }
 
-    /// Messages that were found by key or id. There is no next offset to read.
+    /// Messages that were found by key or id, or are kept from a cursor. There is no next offset to read.
     pub(crate) fn looked_up(messages: Vec<MessageView>) -> Self {
         let found = !messages.is_empty();
         let outcome =
             if found { cairn_read_outcome::Found } else { cairn_read_outcome::NoMatchedMessage };
         Self::of_queue(outcome as i32, messages, NONE, (NONE, NONE))
     }
+}
 
+#[cfg(not(cairnlog_lite))]
+impl cairn_batch {
     /// Messages that a consumer received.
     pub(crate) fn of_deliveries(deliveries: Vec<Delivery>, recipient: Recipient) -> Self {
         let found = !deliveries.is_empty();

@@ -1,9 +1,8 @@
 //! Passes the messages of one topic or of all to a function.
 
 use std::ffi::c_void;
-use std::time::Duration;
 
-use engine::bindings::{FirstMessage, ReadInto};
+use engine::bindings::{Call, ReadInto, Source, Step};
 use engine::{Error, Result, Scan, ScanOptions, Status};
 
 use crate::arguments::{null_argument, physical_offset, wait_limit};
@@ -121,16 +120,14 @@ impl Callbacks {
     /// - The functions may be called with `user_data` on this thread.
     unsafe fn run(&self, store: &cairn_store, mut scan: Scan, timeout_ms: u64) -> Result<()> {
         let timeout = wait_limit(timeout_ms);
-        scan.check_may_wait(timeout)?;
         let mut messages = Vec::new();
         let mut window_bytes = FIRST_WINDOW_BYTES;
-        let mut waits = false;
+        let mut call = Call::new(timeout);
         let mut decompressed = Ok(());
         loop {
             let reported = scan.skipped().len();
-            let limit = if waits { timeout } else { Duration::ZERO };
             let sink = ReadInto::Views { views: &mut messages, max: MAX_MESSAGES };
-            let read = scan.read_ahead(FirstMessage::Wait(limit), window_bytes, sink);
+            let step = scan.step(&mut call, window_bytes, sink);
             window_bytes = MAX_WINDOW_BYTES.min(2 * window_bytes);
             if let Some(skipped) = self.skipped {
                 for range in &scan.skipped()[reported..] {
@@ -138,12 +135,15 @@ impl Callbacks {
                     unsafe { skipped(range.start.to_i64(), range.end.to_i64(), self.user_data) };
                 }
             }
-            read?;
-            if messages.is_empty() && (waits || timeout.is_zero()) {
-                break;
+            match step? {
+                Step::Read { .. } => {}
+                Step::Pause => continue,
+                Step::Wait(wait) => {
+                    wait.block()?;
+                    continue;
+                }
+                Step::TimedOut | Step::End => break,
             }
-            // A range at the end of the log is reported before the wait.
-            waits = messages.is_empty();
             for message in &mut messages {
                 let mut view = cairn_message_view::from(&*message);
                 if let Err(error) = view.decompress(message) {
@@ -156,6 +156,7 @@ impl Callbacks {
                 }
                 message.forget_decompressed();
             }
+            call = Call::new(timeout);
         }
         if store.opened.is_closed() {
             Err(Error::new(Status::StoreClosed, "the store was closed"))

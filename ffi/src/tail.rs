@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use engine::bindings::{AnyTail, StoreHandle};
+use engine::bindings::{Source, StoreHandle};
 use engine::{Error, Result, Status};
 
 use crate::arguments::{invalid, physical_offset, queue_offset, wait_limit};
@@ -33,7 +33,7 @@ pub struct cairn_tail {
 
 struct Slot {
     /// `None` while a thread uses the tail.
-    tail: Option<AnyTail>,
+    tail: Option<Box<dyn Source>>,
     /// The threads that wait for it. A notification is a system call, also if there are none.
     waiting: usize,
 }
@@ -41,13 +41,13 @@ struct Slot {
 /// The right of one thread to use a tail. It ends when this is dropped.
 struct TailGuard<'a> {
     owner: &'a cairn_tail,
-    tail: Option<AnyTail>,
+    tail: Option<Box<dyn Source>>,
 }
 
 impl Drop for TailGuard<'_> {
     fn drop(&mut self) {
         if let Some(tail) = self.tail.take() {
-            self.owner.offset.store(tail.offset(), Ordering::Release);
+            self.owner.offset.store(tail.resume_at().cast_signed(), Ordering::Release);
             let mut slot = self.owner.lock();
             slot.tail = Some(tail);
             if slot.waiting > 0 {
@@ -58,12 +58,12 @@ impl Drop for TailGuard<'_> {
 }
 
 impl cairn_tail {
-    fn new(store: &cairn_store, queue: Option<(String, i32)>, tail: AnyTail) -> Self {
+    fn new(store: &cairn_store, queue: Option<(String, i32)>, tail: Box<dyn Source>) -> Self {
         Self {
             store: Arc::downgrade(&store.opened),
             fence: store.fence.clone(),
             queue,
-            offset: AtomicI64::new(tail.offset()),
+            offset: AtomicI64::new(tail.resume_at().cast_signed()),
             slot: Mutex::new(Slot { tail: Some(tail), waiting: 0 }),
             returned: Condvar::new(),
         }
@@ -91,8 +91,8 @@ impl cairn_tail {
             return Ok(log_range(&store));
         };
         let range = match store.queue_range(topic, *queue_id) {
-            // The tail waits for such a queue.
-            Err(error) if error.is_of_lost_queue() => Default::default(),
+            // The tail reports damage, or waits for its repair.
+            Err(error) if error.status() == Status::Corruption => Default::default(),
             range => range?.unwrap_or_default(),
         };
         Ok((range.start.to_i64(), range.end.to_i64()))
@@ -106,12 +106,9 @@ impl cairn_tail {
         let mut messages = Vec::new();
         if let Some(tail) = &mut guard.tail {
             let left = timeout.saturating_sub(begin.elapsed());
-            let taken = tail.refill(&mut messages, max_messages, left);
-            // If the store was closed during the read, its files are gone. Such an error does not
-            // mean damage, so report the close.
-            taken.or_else(|error| self.range().and(Err(error)))?;
+            messages = tail.read_many(max_messages, left)?;
         }
-        let position = guard.tail.as_ref().map(AnyTail::offset);
+        let position = guard.tail.as_ref().map(|tail| tail.resume_at().cast_signed());
         drop(guard);
         let found = !messages.is_empty();
         // Messages that were there before the call need no second look, which is slow in a reader.
@@ -135,11 +132,8 @@ impl cairn_tail {
 /// their sync and waits for it, also with a timeout of 0. `read_uncommitted` turns that off.
 ///
 /// If messages that the tail has not returned are gone, this call or `cairn_tail_next` gives
-/// `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`, unless `strict_tail` is off. `from_offset` 0 is the oldest
-/// message.
-///
-/// If the queue ends before `from_offset`, as in a restored backup, the tail begins at the end, and
-/// the store logs a warning.
+/// `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`, unless `strict_tail` is off. So does this call if the
+/// queue ends before `from_offset`, as in a restored backup. `from_offset` 0 is the oldest message.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_tail_open(
@@ -158,7 +152,7 @@ pub unsafe extern "C" fn cairn_tail_open(
         let from = queue_offset(from_offset, "from_offset")?;
         let filter = cairn_filter::engine_filter(optional!(filter));
         let _inside = store.fence.enter();
-        let tail = AnyTail::Queue(store.opened.tail(topic, queue_id, from, filter)?);
+        let tail = Box::new(store.opened.tail(topic, queue_id, from, filter)?);
         out_tail.give(cairn_tail::new(store, Some((topic.to_owned(), queue_id)), tail));
         Ok(())
     })
@@ -188,7 +182,7 @@ pub unsafe extern "C" fn cairn_tail_open_topic(
         let from = physical_offset(from_offset, "from_offset")?;
         let filter = cairn_filter::engine_filter(optional!(filter));
         let _inside = store.fence.enter();
-        let tail = store.opened.follow(topic, from, filter)?;
+        let tail = Box::new(store.opened.follow(topic, from, filter)?);
         out_tail.give(cairn_tail::new(store, None, tail));
         Ok(())
     })
@@ -197,9 +191,9 @@ pub unsafe extern "C" fn cairn_tail_open_topic(
 /// Reads the next messages, at most `max_messages`. If there is none yet, waits for the first one
 /// only.
 ///
-/// When the time runs out or another thread closes the store, the batch is empty with
-/// `CAIRN_READ_OUTCOME_OFFSET_OVERFLOW_ONE`. Later calls on a closed store give
-/// `CAIRN_STATUS_STORE_CLOSED`.
+/// When the time runs out, or another thread closes the store while the tail waits at its end, the
+/// batch is empty with `CAIRN_READ_OUTCOME_OFFSET_OVERFLOW_ONE`. A close that leaves messages unread
+/// gives `CAIRN_STATUS_STORE_CLOSED`, and so do all calls on a closed store.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_tail_next(

@@ -29,12 +29,15 @@ def in_thread[**P, R](
     runs in the loop's default executor.
 
     It comes after the earlier appends in ``self._order``. If these wait for another process, that
-    holds only with ``appends``, so that a stopped leader holds up no read."""
+    holds only with ``appends``, so that a stopped leader holds up no read. It also comes
+    after the names in ``self._openings``."""
 
     async def call(self: Any, /, *arguments: Any, **named: Any) -> R:
         order = getattr(self, "_order", None)
         if order is not None and (appends or self._is_here()):
             await order.wait()
+        if openings := getattr(self, "_openings", None):
+            await openings.wait()
         own: Callable[..., R] = getattr(self._native, method.__name__)
         return await asyncio.to_thread(own, *arguments, **named)
 

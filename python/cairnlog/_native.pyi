@@ -343,7 +343,7 @@ class Batch(Sequence[MessageView]):
 
 @final
 class Scan:
-    """An iterator over the log, from `Store.scan` or `Store.tail_log`. If it stopped at the end,
+    """An iterator over the log, from `Store.scan` or `Store.follow`. If it stopped at the end,
     you can continue it when the log has grown. Threads can share it: each message goes to one
     of them.
     """
@@ -378,6 +378,24 @@ class Scan:
         """
     def close(self) -> None:
         """Ends the iterator, and releases its name without a commit. A second call does nothing."""
+    def next_messages(
+        self, max_messages: int, timeout: _Seconds | None = None
+    ) -> list[MessageView]:
+        """Returns a list of the next messages, and waits only for the first one.
+
+          max_messages: how many messages to return at most
+          timeout: how long to wait, as for `next_message`; default None: no limit
+
+        The list is empty if `next_message` would return None.
+        """
+    def _take_many(self, max: int) -> list[MessageView] | None:
+        """Like `_take`, for `next_messages`."""
+    def _is_step_brief(self, wanted: int, is_here: bool) -> bool:
+        """Whether the next step takes so little time that an event loop can take it."""
+    def _step(self, call: Call, wanted: int, is_brief: bool) -> Wait | bool | None:
+        """Reads ahead, without a wait. Returns True if it has messages, False if the call is
+        over, what to wait for, or None if the next step can follow at once.
+        """
     def _take(self) -> MessageView | None:
         """Returns the next message if it was read ahead, else None. Also returns None from time
         to time, so that the caller lets other tasks run. Does not block.
@@ -391,22 +409,10 @@ class Scan:
         """
     def _commit_at(self, offset: int) -> None:
         """Like `commit`, for an earlier `offset` of the scan."""
-    def _check_may_wait(self, waits: bool) -> None:
-        """Raises InvalidArgumentError if a reverse scan `waits`."""
+    def _check_timeout(self, timeout: _Seconds | None) -> None:
+        """Raises InvalidArgumentError if the scan cannot wait for so long."""
     def _take_contents(self) -> list[bytes] | None:
         """Like `_take`, for `next_contents`."""
-    def _next_step(self) -> Literal["pause", "read", "wait", "end"]:
-        """Says what to do after `_take` has returned None: "pause", "read", "wait" or "end".
-        Does not block.
-        """
-    def _sync(self) -> Wait | None:
-        """Asks for the sync that the scan awaits, and returns a wait for it, or None. Does not
-        block.
-        """
-    def _arrival(self) -> Wait | None:
-        """Returns a wait for the next message, or None if there is more to read. Does not block."""
-    def _read_ahead(self, is_brief: bool = False) -> None:
-        """Reads messages ahead, unless there are some. If `is_brief`, it reads only a few."""
     def __arrow_c_stream__(self, requested_schema: object | None = None) -> object: ...
     def __iter__(self) -> Self: ...
     def __next__(self) -> MessageView: ...
@@ -494,20 +500,28 @@ class Tail:
         """Ends the iterator and drops the messages that it has read ahead. A second call does
         nothing.
         """
+    def next_messages(
+        self, max_messages: int, timeout: _Seconds | None = None
+    ) -> list[MessageView]:
+        """Returns a list of the next messages, and waits only for the first one.
+
+          max_messages: how many messages to return at most
+          timeout: how long to wait, as for `next_message`; default None: no limit
+
+        The list is empty if `next_message` would return None.
+        """
+    def _take_many(self, max: int) -> list[MessageView] | None:
+        """Like `_take`, for `next_messages`."""
+    def _is_step_brief(self, wanted: int, is_here: bool) -> bool:
+        """Whether the next step takes so little time that an event loop can take it."""
+    def _step(self, call: Call, wanted: int, is_brief: bool) -> Wait | bool | None:
+        """Reads ahead, without a wait. Returns True if it has messages, False if the call is
+        over, what to wait for, or None if the next step can follow at once.
+        """
     def _take(self) -> MessageView | None:
-        """Returns the next message if it was read ahead, else None. Does not block."""
-    def _sync(self) -> Wait | None:
-        """Asks for the sync that the tail awaits, and returns a wait for it, or None. Does not
-        block.
+        """Returns the next message if it was read ahead, else None. Also returns None from time
+        to time, so that the caller lets other tasks run. Does not block.
         """
-    def _arrival(self) -> Wait | None:
-        """Returns a wait for the next message, or None if there is more to read. Does not block."""
-    def _awaits_queue(self) -> bool:
-        """Whether the tail waits for a writer that builds its queue again, or can continue by
-        now.
-        """
-    def _read_ahead(self) -> None:
-        """Reads messages ahead, unless there are some."""
     def __iter__(self) -> Self: ...
     def __next__(self) -> MessageView: ...
     def __enter__(self) -> Self: ...
@@ -1506,8 +1520,16 @@ class Wakeups:
         """Returns the numbers of the tasks to wake, and forgets them."""
 
 @final
+class Call:
+    """A call of a scan or a tail in an event loop, from its first step to its last."""
+    def __new__(cls, timeout: _Seconds | None) -> Self: ...
+
+@final
 class Wait:
     """A wait for something in a store."""
+    @property
+    def seconds(self) -> float | None:
+        """For how many seconds its task may sleep. None if there is no limit."""
     def poll(self, wakeups: Wakeups, number: int) -> bool:
         """Returns whether the wait is over. If not, `wakeups` gets `number` when it may be."""
     def interrupt(self) -> None:
@@ -1664,7 +1686,7 @@ class ReadableStore:
         It has the store's own records only if you name their topic. `read_log` gives all
         records.
         """
-    def tail_log(
+    def follow(
         self,
         from_offset: int | None = None,
         *,
@@ -1680,12 +1702,21 @@ class ReadableStore:
           filter: a Filter, or text with tags, such as "new || urgent"; default None: all
               messages
           timeout: stop after this time without a message, as seconds, a timedelta or text
-              such as "30s"; default None:   never
+              such as "30s"; default None: never
 
         Like `tail`, it returns only durable messages, and raises OffsetError if messages that
         it has not returned are gone. Without queues, each removed message counts as one of
         these. It ends with ClosedError if the store is closed.
         """
+    def tail_log(
+        self,
+        from_offset: int | None = None,
+        *,
+        topic: str | None = None,
+        filter: _Filter = None,
+        timeout: _Seconds | None = None,
+    ) -> Scan:
+        """Another name of `follow`."""
     def read(
         self,
         topic: str,
@@ -1724,15 +1755,14 @@ class ReadableStore:
     ) -> Tail:
         """Returns an iterator over a topic or one of its queues. It waits at the end for new
         messages. New messages of several queues can come in another order than that of the
-        log, which `tail_log` keeps.
+        log, which `follow` keeps.
 
         In a `Store` on a directory, it returns only durable messages, unless
         `read_uncommitted` is set. It asks for their sync and waits for it, also with a
         timeout of 0.
 
-        It raises OffsetError if messages that it has not returned are gone, unless
-        `strict_tail` is off. If the queue ends before `offset`, as in a restored backup, it
-        begins at the end, and the store logs a warning.
+        Unless `strict_tail` is off, it raises OffsetError if messages that it has not
+        returned are gone, or if the queue ends before `offset`, as in a restored backup.
 
           queue_id: the queue, which need not exist yet; default None: all queues of the
               topic, also those that it gets later
@@ -1741,7 +1771,7 @@ class ReadableStore:
           filter: a Filter, or text with tags, such as "new || urgent"; default None: all
               messages
           timeout: stop after this time without a message, as seconds, a timedelta or text
-              such as "30s"; default None:   never
+              such as "30s"; default None: never
 
         It ends with ClosedError if the store is closed.
         """
@@ -1901,12 +1931,16 @@ class ReadableStore:
 
         Returns False if the time runs out.
         """
+    def _has_name(self, name: str) -> bool:
+        """Whether a scan has saved a position under this name."""
+    def _step_to_message(
+        self, call: Call, topic: str, queue_id: int, offset: int
+    ) -> Wait | bool | None:
+        """A step of `wait_message`, with a result like that of `Tail._step`."""
     def _own_tail(self, topic: str, queue_id: int, offset: int) -> Tail:
         """Like `tail`, for the store's own use. It skips what retention has deleted, and asks
         for no sync.
         """
-    def _message(self, topic: str, queue_id: int, offset: int) -> Wait:
-        """Returns a wait for what `wait_message` waits for."""
     @property
     def path(self) -> Path:
         """The directory of the store."""
@@ -2148,7 +2182,7 @@ class Store(ReadableStore):
           reader_spin_us: How many microseconds a scan spins before it sleeps, while it waits
               for another process; at most 60000000; default 0
           strict_tail: Lets a tail fail with `OFFSET_OUT_OF_RANGE` if messages that it has not
-              returned are gone; default True
+              returned are gone, or if it begins after the end of its queue; default True
           sigbus_guard_enable: Installs a handler for `SIGBUS`, so that a call fails, and the
               process lives, if another program shortens a log file; default True
 

@@ -68,6 +68,11 @@ def end_of(timeout: Seconds | None) -> float | None:
     return asyncio.get_running_loop().time() + timeout_seconds(timeout)
 
 
+def checked_timeout(timeout: Seconds | None) -> float | None:
+    """Raises the error of a wrong timeout at the call that names it, and not at the first wait."""
+    return None if timeout is None else timeout_seconds(timeout)
+
+
 def seconds_of(timeout: Seconds) -> float:
     return max(0.0, seconds(timeout))
 

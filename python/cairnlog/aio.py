@@ -21,6 +21,7 @@ from typing import Any, Concatenate, Self, Unpack
 from weakref import WeakSet
 
 from ._aio_consumers import AsyncConsumer, AsyncPushConsumer
+from ._aio_iterators import AsyncScan, AsyncTail, Openings, log_iterator, queue_iterator
 from ._aio_outbox import AsyncOutbox, stop_relays_of
 from ._append_order import AppendOrder
 from ._append_request import ManyRequest, SendRequest
@@ -29,6 +30,7 @@ from ._delegation import ask, in_thread, like
 from ._event_loop import ListenerInLoop
 from ._native import (
     AppendResult,
+    Call,
     CompletionGroup,
     Filter,
     JobInfo,
@@ -49,7 +51,7 @@ from ._native import (
 )
 from ._options import StoreOptions
 from ._pages import all_jobs_in_loop
-from ._waits import end_of, result_in_loop, running_loop, woken
+from ._waits import checked_timeout, end_of, result_in_loop, running_loop, woken
 from .errors import CorruptionError, Error, InvalidArgumentError
 
 __all__ = [
@@ -63,51 +65,10 @@ __all__ = [
     "AsyncTail",
 ]
 
-# How often a tail looks whether a writer builds its lost queue again.
-_LOST_QUEUE_PAUSE_SECONDS = 0.05
-
 # Appends that are complete. Each has its token, and its result or its error.
 _Group = list[tuple[int, AppendResult | BaseException]]
 # The result of an append. Only an append outside any event loop has the second kind of future.
 _Outcome = asyncio.Future[AppendResult] | Future[AppendResult]
-
-
-def _checked(timeout: Seconds | None) -> float | None:
-    """Raises the error of a wrong timeout at the call that names it, and not at the first wait."""
-    return None if timeout is None else timeout_seconds(timeout)
-
-
-def _queue_iterator[**P](
-    method: Callable[Concatenate[Any, P], Tail],
-) -> Callable[Concatenate[Any, P], AsyncTail]:
-    """Returns a method that opens the tail of a queue as ``method`` does, but waits in the loop."""
-
-    def call(self: Any, /, *arguments: Any, **named: Any) -> AsyncTail:
-        timeout = _checked(named.pop("timeout", None))
-        self._catch_up()
-        begin = partial(getattr(self._native, method.__name__), *arguments, **named)
-        # On a cluster, this asks the brokers.
-        is_remote = str(self.path).startswith("rocketmq:")
-        tail = _RemoteTail(begin, timeout) if is_remote else AsyncTail(begin(), timeout)
-        tail._is_here = self._is_here
-        return tail
-
-    return like(method, call)
-
-
-def _log_iterator[**P](
-    method: Callable[Concatenate[Any, P], Scan], *, waits: bool
-) -> Callable[Concatenate[Any, P], AsyncScan]:
-    """The same for an iterator over the log."""
-
-    def call(self: Any, /, *arguments: Any, **named: Any) -> AsyncScan:
-        timeout = _checked(named.pop("timeout", None)) if waits else 0
-        self._catch_up()
-        scan = AsyncScan(getattr(self._native, method.__name__)(*arguments, **named), timeout)
-        scan._is_here = self._is_here
-        return scan
-
-    return like(method, call)
 
 
 class AsyncReadableStore:
@@ -115,6 +76,7 @@ class AsyncReadableStore:
 
     def __init__(self, readable: Store | StoreReader) -> None:
         self._native = readable
+        self._openings = Openings()
 
     def _is_here(self) -> bool:
         """Whether calls need no answer from another process."""
@@ -156,9 +118,10 @@ class AsyncReadableStore:
     read_at = in_thread(ReadableStore.read_at)
     read_log = in_thread(ReadableStore.read_log)
     read = in_thread(ReadableStore.read)
-    scan = _log_iterator(ReadableStore.scan, waits=False)
-    tail_log = _log_iterator(ReadableStore.tail_log, waits=True)
-    tail = _queue_iterator(ReadableStore.tail)
+    scan = log_iterator(ReadableStore.scan, waits=False)
+    follow = log_iterator(ReadableStore.follow, waits=True)
+    tail_log = log_iterator(ReadableStore.tail_log, waits=True)
+    tail = queue_iterator(ReadableStore.tail)
     queue_range = in_thread(ReadableStore.queue_range)
     offset_at_time = in_thread(ReadableStore.offset_at_time)
     query_key = in_thread(ReadableStore.query_key)
@@ -190,28 +153,18 @@ class AsyncReadableStore:
         """Waits until a queue has a message at this queue offset.
 
         Returns False if ``timeout`` seconds pass. None means no limit."""
-        return await self._wait(
-            timeout,
-            lambda: self._native._message(topic, queue_id, offset),
-            lambda: self._native.wait_message(topic, queue_id, offset, 0),
-        )
-
-    async def _wait(
-        self, timeout: Seconds | None, begin: Callable[[], Wait], is_there: Callable[[], bool]
-    ) -> bool:
-        end = end_of(timeout)
+        call = Call(checked_timeout(timeout))
+        take_step = partial(self._native._step_to_message, call, topic, queue_id, offset)
         await self._after_appends_here()
-        while await woken(await ask(self._is_here(), begin), end):
-            # Raises if the store was closed.
-            if await ask(self._is_here(), is_there):
-                return True
-        # Raises if the queue is lost, or the store has none.
-        return await ask(self._is_here(), is_there)
+        while isinstance(step := await ask(self._is_here(), take_step), Wait):
+            await woken(step, end_of(step.seconds))
+        return bool(step)
 
     async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *exception: object) -> None:
+        await self._openings.wait()
         await asyncio.to_thread(self._native.__exit__, *exception)  # type: ignore[arg-type]
 
 
@@ -256,6 +209,7 @@ class AsyncStoreReader(AsyncReadableStore):
 
     async def close(self) -> None:
         """Ends all waits. Later calls raise ClosedError."""
+        await self._openings.wait()
         await asyncio.to_thread(self._reader.close)
 
 
@@ -469,7 +423,7 @@ class AsyncStore(AsyncReadableStore):
         **options: Any,
     ) -> AsyncConsumer:
         """Joins a consumer group. The arguments are those of :meth:`cairnlog.Store.consumer`."""
-        join, timeout = self._store.consumer, _checked(timeout)
+        join, timeout = self._store.consumer, checked_timeout(timeout)
         await self._after_appends_here()
         consumer = await asyncio.to_thread(join, group, topics, filter=filter, **options)
         return AsyncConsumer(consumer, timeout)
@@ -548,11 +502,14 @@ class AsyncStore(AsyncReadableStore):
         ``query_key`` find it.
 
         Returns False if ``timeout`` seconds pass. None means no limit."""
-        return await self._wait(
-            timeout,
-            lambda: self._store._dispatched(offset),
-            lambda: self._store.wait_dispatched(offset, 0),
-        )
+        end = end_of(timeout)
+        await self._after_appends_here()
+        while True:
+            is_woken = await woken(await ask(self._is_here(), self._store._dispatched, offset), end)
+            # Raises if the store was closed.
+            is_there = await ask(self._is_here(), self._store.wait_dispatched, offset, 0)
+            if is_there or not is_woken:
+                return is_there
 
     @property
     def dispatched_offset(self) -> int:
@@ -614,6 +571,7 @@ class AsyncStore(AsyncReadableStore):
 
     async def _close(self, close: Callable[[], None]) -> None:
         await self._order.start_tasks()
+        await self._openings.wait()
         appended = self._order.mark()
         if not appended.done():
             # Otherwise an earlier append would wait for a stopped leader, and this call with it.
@@ -632,260 +590,6 @@ class AsyncStore(AsyncReadableStore):
             await asyncio.get_running_loop().run_in_executor(closer, close_after_appends)
         finally:
             closer.shutdown(wait=False)
-
-
-class AsyncTail:
-    """An iterator that waits at the end for new messages. It comes from
-    :meth:`AsyncReadableStore.tail`. Those over the log are the subclass :class:`AsyncScan`.
-
-    If it stopped because the time ran out, you can continue it later. If a wait is cancelled, the
-    next call gets its message, so that none is lost. Tasks can share the iterator: each message
-    goes to one of them. A task that waits uses no thread. Older messages are read in the loop's
-    default executor, up to 32 at a time.
-    """
-
-    def __init__(self, tail: Tail | Scan, timeout: Seconds | None = None) -> None:
-        """Wraps an iterator of a store."""
-        self._tail = tail
-        self._timeout = timeout
-        self._offset: int | None = 0
-        self._remember_offset()
-        self._arrivals: WeakSet[Wait] = WeakSet()
-        self._is_here: Callable[[], bool] = lambda: True
-
-    @property
-    def offset(self) -> int:
-        """The offset after the last message that you got: a queue offset after ``tail``, a physical
-        offset after ``tail_log``. Pass it there to continue. A tail of several queues has none and
-        raises InvalidArgumentError."""
-        # For several queues, this raises the error.
-        return self._tail.offset if self._offset is None else self._offset
-
-    def _remember_offset(self) -> None:
-        # This is None from the moment on at which the tail follows several queues.
-        if self._offset is not None:
-            try:
-                self._offset = self._tail.offset
-            except InvalidArgumentError:
-                self._offset = None
-
-    async def next_message(self, timeout: Seconds | None = None) -> MessageView | None:
-        """Returns the next message, or None if ``timeout`` seconds pass.
-
-        Without a timeout there is no limit."""
-        end = end_of(timeout)
-        while True:
-            try:
-                return await self._next_until(end)
-            except CorruptionError:
-                has_time = end is None or asyncio.get_running_loop().time() < end
-                tail = self._tail
-                if not has_time or isinstance(tail, Scan):
-                    raise
-                if not await asyncio.to_thread(tail._awaits_queue):
-                    raise
-            await asyncio.sleep(_LOST_QUEUE_PAUSE_SECONDS)
-
-    async def _next_until(self, end: float | None) -> MessageView | None:
-        waits = _TailWaits(self, end)
-        while (found := self._tail._take()) is None:
-            if not await waits.begin():
-                await asyncio.to_thread(self._tail._read_ahead)
-                continue
-            if not await waits.finish():
-                break
-            # A new message is in memory.
-            await ask(self._is_here(), self._tail._read_ahead)
-        self._remember_offset()
-        return found
-
-    def close(self) -> None:
-        """Ends the iterator. Running waits end with ClosedError."""
-        self._tail.close()
-        for arrival in self._arrivals:
-            arrival.interrupt()
-
-    async def aclose(self) -> None:
-        """Ends the iterator, as :meth:`close` does. This is for ``contextlib.aclosing``."""
-        self.close()
-
-    def __aiter__(self) -> Self:
-        return self
-
-    async def __anext__(self) -> MessageView:
-        if (found := self._tail._take()) is not None:
-            self._remember_offset()
-        elif (found := await self.next_message(self._timeout)) is None:
-            raise StopAsyncIteration
-        return found
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(self, *exception: object) -> None:
-        self.close()
-
-
-class _TailWaits:
-    """The waits of one call at the end of its iterator: for a message, or for its sync.
-
-    The time limit does not end the wait for a sync. But after it, the call asks for only one more.
-    Otherwise a writer of unwanted messages could keep it from ever returning.
-    """
-
-    def __init__(self, tail: AsyncTail, end: float | None) -> None:
-        self._tail = tail
-        self._end = end
-        self._may_sync = True
-        self._wait: Wait | None = None
-        self._is_of_sync = False
-
-    async def begin(self) -> bool:
-        """Returns False if there is more to read first."""
-        self._wait, self._is_of_sync = await ask(self._tail._is_here(), self._choose)
-        return self._wait is not None
-
-    def _choose(self) -> tuple[Wait | None, bool]:
-        native = self._tail._tail
-        arrival = native._arrival()
-        if arrival and self._may_sync and (sync := native._sync()):
-            arrival.close()
-            return sync, True
-        return arrival, False
-
-    async def finish(self) -> bool:
-        """Returns False if the call has no time left."""
-        if self._wait is None or not self._may_sync:
-            return False
-        self._tail._arrivals.add(self._wait)
-        if self._is_of_sync:
-            self._may_sync = self._end is None or asyncio.get_running_loop().time() < self._end
-        if not await woken(self._wait, None if self._is_of_sync else self._end):
-            return False
-        # Beside a fast writer, the wait is always over at once. Other tasks must still run.
-        await asyncio.sleep(0)
-        return True
-
-
-class AsyncScan(AsyncTail):
-    """An iterator over the log, from :meth:`AsyncReadableStore.scan` or
-    :meth:`AsyncReadableStore.tail_log`. It reads up to 1 MiB of older messages at a time. While you
-    take these, it lets other tasks run every few milliseconds."""
-
-    def __init__(self, scan: Scan, timeout: Seconds | None = None) -> None:
-        """Wraps an iterator of a store."""
-        self._scan = scan
-        self._take = scan._take
-        self._is_closed = False
-        super().__init__(scan, timeout)
-
-    @property
-    def offset(self) -> int:
-        """The physical offset at which the next read begins. A new iterator with the same options
-        that begins there returns the rest."""
-        return super().offset if self._is_closed else self._scan.offset
-
-    @property
-    def skipped(self) -> list[range]:
-        """The damaged parts of the log that ``on_damage="skip"`` has left out so far."""
-        return self._scan.skipped
-
-    def __arrow_c_stream__(self, requested_schema: object | None = None) -> object:
-        """Gives a table, as :class:`cairnlog.Scan` does. Reading it blocks, so do that in
-        ``asyncio.to_thread``."""
-        return self._scan.__arrow_c_stream__(requested_schema)
-
-    async def next_message(self, timeout: Seconds | None = None) -> MessageView | None:
-        """Returns the next message, or None if ``timeout`` seconds pass or the scan has passed its
-        ``until`` or ``until_time``. Without a timeout there is no limit. A reverse scan raises
-        InvalidArgumentError unless the timeout is 0."""
-        self._scan._check_may_wait(_checked(timeout) != 0)
-        return await self._wait_for(self._take, timeout)
-
-    async def next_contents(self) -> list[bytes]:
-        """Returns the contents of the next messages, as :meth:`cairnlog.Scan.next_contents` does.
-        The list is empty if an ``async for`` loop would end."""
-        return await self._wait_for(self._scan._take_contents, self._timeout) or []
-
-    async def commit(self) -> None:
-        """Saves the position of a scan with a ``name``, as :meth:`cairnlog.Scan.commit` does."""
-        await asyncio.to_thread(self._scan._commit_at, self._scan.offset)
-
-    async def __anext__(self) -> MessageView:
-        found = self._take()
-        if found is None and (found := await self._wait_for(self._take, self._timeout)) is None:
-            raise StopAsyncIteration
-        return found
-
-    async def _wait_for[T](self, take: Callable[[], T | None], timeout: Seconds | None) -> T | None:
-        """Reads ahead and waits until ``take`` has something. Only ``take`` moves the offset, so a
-        cancellation loses nothing."""
-        waits = _TailWaits(self, end_of(timeout))
-        while (found := take()) is None:
-            step = self._scan._next_step()
-            if step == "end":
-                break
-            if step == "pause":
-                await asyncio.sleep(0)
-            elif step == "wait" and await waits.begin():
-                if not await waits.finish():
-                    break
-                # A new message is in memory.
-                await ask(self._is_here(), self._scan._read_ahead, True)
-            else:
-                await asyncio.to_thread(self._scan._read_ahead)
-        return found
-
-    def close(self) -> None:
-        """Ends the iterator. Running waits end with ClosedError."""
-        if not self._is_closed:
-            self._remember_offset()
-            self._is_closed = True
-        super().close()
-
-
-class _RemoteTail(AsyncTail):
-    """Opens its iterator on another thread. An error of that is raised by the first wait."""
-
-    def __init__(self, begin: Callable[[], Tail], timeout: Seconds | None) -> None:
-        opener = ThreadPoolExecutor(1, "cairnlog-tail")
-        self._opened, self._timeout = opener.submit(begin), timeout
-        opener.shutdown(wait=False)
-        self._is_open = False
-
-    def _finish_opening(self) -> None:
-        if not self._is_open:
-            is_here = self._is_here
-            super().__init__(self._opened.result(), self._timeout)
-            self._is_open, self._is_here = True, is_here
-
-    @property
-    def offset(self) -> int:
-        self._finish_opening()
-        return super().offset
-
-    async def _wait_until_open(self) -> None:
-        if not self._is_open:
-            await asyncio.shield(asyncio.wrap_future(self._opened))
-            self._finish_opening()
-
-    async def next_message(self, timeout: Seconds | None = None) -> MessageView | None:
-        await self._wait_until_open()
-        return await super().next_message(timeout)
-
-    async def __anext__(self) -> MessageView:
-        await self._wait_until_open()
-        return await super().__anext__()
-
-    def close(self) -> None:
-        def close_opened(opened: Future[Tail]) -> None:
-            if opened.exception() is None:
-                opened.result().close()
-
-        if self._is_open:
-            super().close()
-        else:
-            self._opened.add_done_callback(close_opened)
 
 
 class _Appended(Coroutine[Any, Any, AppendResult]):

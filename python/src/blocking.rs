@@ -137,14 +137,14 @@ pub(crate) fn run_on_thread<T: Send + 'static>(
 /// Wakes a thread of Python. Such a thread must not park or wait for a channel: on macOS, that
 /// fails in a child made by `fork`.
 #[derive(Default)]
-pub(crate) struct Flag {
+struct Flag {
     is_set: Mutex<bool>,
     changed: Condvar,
 }
 
 impl Flag {
     /// Waits at most `limit` until the flag is set, and clears it. Returns whether it was set.
-    pub(crate) fn take(&self, limit: Duration) -> bool {
+    fn take(&self, limit: Duration) -> bool {
         let is_set = self.is_set.lock().unwrap_or_else(PoisonError::into_inner);
         let waited = self.changed.wait_timeout_while(is_set, limit, |is_set| !*is_set);
         std::mem::take(&mut *waited.unwrap_or_else(PoisonError::into_inner).0)

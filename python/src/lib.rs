@@ -47,6 +47,7 @@ mod scan;
 mod scan_request;
 mod shutdown;
 mod skipped;
+mod steps;
 mod store;
 mod tail;
 mod threads;
@@ -113,6 +114,8 @@ mod _native {
     use super::shutdown::{
         begin_child, close_all, hold_locks, release_locks, suspend_all, watch_forks,
     };
+    #[pymodule_export]
+    use super::steps::Call;
     #[pymodule_export]
     use super::store::{ReadableStore, Store, StoreReader};
     #[pymodule_export]

@@ -1,10 +1,11 @@
-//! Begins the engine's scan for `Store.scan` and `Store.tail_log`.
+//! Begins the engine's scan for `Store.scan` and `Store.follow`.
 
-use std::sync::Arc;
+use cairnlog::bindings::{Call, ReadInto, Source, Step};
+use cairnlog::{
+    Filter, MessageView, PhysicalOffset, ReadableStore, Result, Scan, ScanOptions, Status,
+};
 
-use cairnlog::bindings::SavePosition;
-use cairnlog::{Filter, PhysicalOffset, ReadableStore, Result, Scan, ScanOptions, Status};
-
+use crate::skipped::Skipped;
 use crate::store::StoreHandle;
 
 /// Begins a scan. A name that no topic can have is no error, and selects no message.
@@ -30,35 +31,65 @@ pub(crate) struct ScanRequest {
     pub(crate) is_tail: bool,
 }
 
-impl ScanRequest {
-    /// Begins the scan without its key, which checks the options and finds the offset.
-    ///
-    /// To begin a scan by key can take long, because it searches for jobs that retention has moved.
-    /// An event loop calls `scan` on its own thread, and reads on another one. So the first read
-    /// [continues](Self::continue_at) such a scan with its key.
-    pub(crate) fn begin(&self, name: Option<&str>) -> Result<Scan> {
-        let mut options: ScanOptions<'_> = self.options.clone();
-        options.name = name;
-        self.open(options)
-    }
+/// The engine's scan, and what began it.
+///
+/// To begin a scan by key can take long, because it searches for jobs that retention has moved. An
+/// event loop calls `scan` on its own thread, and reads on another one. So the scan begins without
+/// its key, which checks the options and finds the offset, and the first step adds that.
+pub(crate) struct RequestedScan {
+    scan: Scan,
+    request: ScanRequest,
+    lacks_key: bool,
+    pub(crate) skipped: Skipped,
+}
 
-    /// Begins the scan in place of one that is at an offset, and holds this name.
-    pub(crate) fn continue_at(
-        &self,
-        offset: PhysicalOffset,
-        name: Option<&Arc<dyn SavePosition>>,
-    ) -> Result<Scan> {
-        let mut options: ScanOptions<'_> = self.options.clone().from_offset(offset);
-        if let Some(name) = name {
-            options = options.continuing(Arc::clone(name), offset);
-        }
-        options.key = self.key.as_deref();
-        let scan = self.open(options)?;
+impl RequestedScan {
+    /// Begins another scan that continues this one at an offset.
+    pub(crate) fn continued_at(&self, offset: PhysicalOffset) -> Result<Scan> {
+        let request = &self.request;
+        let mut options: ScanOptions<'_> = request.options.clone().continuing(&self.scan, offset);
+        options.key = request.key.as_deref();
+        let scan = request.open(options)?;
         // Only for a new scan, 0 means the oldest message. This call fails if any was removed.
-        if scan.offset() != offset && !scan.is_reverse() && !self.is_tail {
-            self.store.scan(offset)?;
+        if scan.offset() != offset && !scan.is_reverse() && !request.is_tail {
+            request.store.scan(offset)?;
         }
         Ok(scan)
+    }
+}
+
+impl Source for RequestedScan {
+    fn step(&mut self, call: &mut Call, window_bytes: usize, sink: ReadInto<'_>) -> Result<Step> {
+        if self.lacks_key {
+            self.scan = self.continued_at(self.scan.offset())?;
+            self.lacks_key = false;
+        }
+        let known = self.scan.skipped().len();
+        let step = self.scan.step(call, window_bytes, sink);
+        self.skipped.add(&self.scan, known);
+        step
+    }
+
+    fn resume_at(&self) -> u64 {
+        self.scan.resume_at()
+    }
+
+    fn resume_before(&self, message: &MessageView) -> u64 {
+        self.scan.resume_before(message)
+    }
+
+    fn as_scan(&self) -> Option<&Scan> {
+        Some(&self.scan)
+    }
+}
+
+impl ScanRequest {
+    pub(crate) fn begin(self, name: Option<&str>) -> Result<RequestedScan> {
+        let mut options: ScanOptions<'_> = self.options.clone();
+        options.name = name;
+        let scan = self.open(options)?;
+        let lacks_key = self.key.is_some();
+        Ok(RequestedScan { scan, request: self, lacks_key, skipped: Skipped::default() })
     }
 
     fn open<'a>(&'a self, mut options: ScanOptions<'a>) -> Result<Scan> {

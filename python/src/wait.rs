@@ -7,12 +7,11 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::task::{Context, Poll, Wake, Waker};
-use std::time::{Duration, Instant};
 
 use cairnlog::bindings::Event;
 use pyo3::prelude::*;
 
-use crate::blocking::{self, Flag};
+use crate::blocking;
 use crate::errors::OrRaise;
 
 /// Locks a mutex. `None` if another thread holds it.
@@ -22,22 +21,6 @@ pub(crate) fn try_lock<T>(mutex: &Mutex<T>) -> Option<MutexGuard<'_, T>> {
         Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
         Err(TryLockError::WouldBlock) => None,
     }
-}
-
-/// Waits on this thread until a future is ready. Returns false if the time runs out first.
-pub(crate) fn wait_for(future: impl Future, timeout: Duration) -> bool {
-    let mut future = std::pin::pin!(future);
-    let end = Instant::now() + timeout;
-    let woken = Arc::new(Flag::default());
-    let waker = Waker::from(Arc::clone(&woken));
-    while future.as_mut().poll(&mut Context::from_waker(&waker)).is_pending() {
-        let left = end.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return false;
-        }
-        woken.take(left);
-    }
-    true
 }
 
 /// The tasks of one event loop that are to be woken, by numbers that the loop gave them.
@@ -100,6 +83,9 @@ impl Wake for Task {
 #[pyclass(frozen, weakref, module = "cairnlog._native")]
 pub(crate) struct Wait {
     state: Mutex<State>,
+    /// For how many seconds its task may sleep. None if there is no limit.
+    #[pyo3(get)]
+    seconds: Option<f64>,
 }
 
 #[derive(Default)]
@@ -112,7 +98,13 @@ struct State {
 impl Wait {
     /// Waits until a future is ready. The future may return an error.
     pub(crate) fn new(future: impl Future<Output = cairnlog::Result<()>> + Send + 'static) -> Self {
-        Self { state: Mutex::new(State { future: Some(Box::pin(future)), waker: None }) }
+        let state = State { future: Some(Box::pin(future)), waker: None };
+        Self { state: Mutex::new(state), seconds: None }
+    }
+
+    /// Waits between two steps of a call.
+    pub(crate) fn of_step(wait: cairnlog::bindings::Wait) -> Self {
+        Self { seconds: wait.time_left().map(|left| left.as_secs_f64()), ..Self::new(wait) }
     }
 
     /// Waits until a future is ready, and drops its result. The task then checks by itself what has

@@ -150,11 +150,11 @@ def test_a_tail_follows_and_runs_out(directory: Path) -> None:
                 await store.append("orders", b"%d" % n)
 
         writer = asyncio.create_task(write())
-        tail = store.tail_log(0, timeout=LONG)
+        tail = store.follow(0, timeout=LONG)
         found = [bytes((await anext(tail)).body) for _ in range(20)]
         await writer
         assert found == [b"%d" % n for n in range(20)]
-        assert [message async for message in store.tail_log(store.max_offset, timeout=0.05)] == []
+        assert [message async for message in store.follow(store.max_offset, timeout=0.05)] == []
 
     run(directory, work)
 
@@ -244,9 +244,10 @@ def test_reading_by_queue_time_and_key(directory: Path) -> None:
 def test_a_queue_is_followed(directory: Path) -> None:
     async def work(store: AsyncStore) -> None:
         async def write() -> None:
-            for n in range(20):
+            for n in range(5, 20):
                 await store.append("orders", b"%d" % n)
 
+        await store.append_many([Message("orders", b"old")] * 5)
         writer = asyncio.create_task(write())
         async with store.tail("orders", 0, 5, timeout=LONG) as tail:
             found = [bytes((await anext(tail)).body) for _ in range(5, 20)]

@@ -223,7 +223,7 @@ LOOKS: dict[str, Callable[[AsyncStore], object]] = {
     "store": lambda store: store.store,
     "scan": lambda store: store.scan(),
     "tail": lambda store: store.tail("orders"),
-    "tail_log": lambda store: store.tail_log(0),
+    "follow": lambda store: store.follow(0),
     "jobs": lambda store: store.jobs("billing", "orders"),
     "max_offset": lambda store: store.max_offset,
     "next_queue_offset": lambda store: store.next_queue_offset("orders", 0),

@@ -90,6 +90,7 @@ TABLE: list[Callable[[Any], Any]] = [
     lambda store: store.scan(1),
     lambda store: store.tail("account", timeout=0),
     lambda store: store.tail("account", timeout=[]),
+    lambda store: store.follow(0, topic="account", timeout=0),
     lambda store: store.tail_log(0, topic="account", timeout=0),
     lambda store: store.queue_range("orders", 0),
     lambda store: store.offset_at_time("orders", 0, 0),
@@ -257,7 +258,7 @@ def test_each_call_has_the_outcome_of_the_store(
             store = open_store(path, store_host=HOST, **ROLES[role])
             assert store.append("orders", "first").id == FIRST
             # Each record of a client has its random number. With fewer digits, all offsets differ.
-            mark = next(store.tail_log(0, timeout=LONG)).property("__S")
+            mark = next(store.follow(0, timeout=LONG)).property("__S")
             if mark is None or mark.index(".") == 10:
                 break
         return store

@@ -16,7 +16,7 @@ import pytest
 
 import cairnlog
 from cairnlog import Store, _waits
-from cairnlog._native import Wakeups
+from cairnlog._native import Call, Wakeups
 from cairnlog.aio import AsyncStore, AsyncStoreReader, AsyncTail
 from conftest import LONG, run_program
 
@@ -71,10 +71,9 @@ class Counted:
         self.tail = tail
         self.looks = 0
 
-    def _take(self) -> cairnlog.MessageView | None:
+    def _step(self, *arguments: Any) -> Any:
         self.looks += 1
-        found: cairnlog.MessageView | None = self.tail._take()
-        return found
+        return self.tail._step(*arguments)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.tail, name)
@@ -112,7 +111,7 @@ def test_each_wait_needs_no_thread(directory: Path, reads: str) -> None:
             await store.append("orders", b"first")
             assert await store.wait_dispatched(store.max_offset)
             reader = await AsyncStoreReader.open(directory) if reads == "reader" else store
-            tails = [reader.tail("orders"), reader.tail_log(0)]
+            tails = [reader.tail("orders"), reader.follow(0)]
             for tail in tails:
                 assert bytes((await anext(tail)).body) == b"first"
                 assert await tail.next_message(0) is None
@@ -140,7 +139,7 @@ def test_closing_ends_each_wait(directory: Path, reads: str) -> None:
         waits = [
             reader.wait_message("orders", 0, 0),
             reader.tail("orders").next_message(),
-            reader.tail_log(reader.max_offset).next_message(),
+            reader.follow(reader.max_offset).next_message(),
         ]
         tasks = [asyncio.ensure_future(wait) for wait in waits]
         if reader is store:
@@ -226,7 +225,7 @@ def test_tasks_that_share_a_tail_keep_their_limits(directory: Path) -> None:
 
 def test_many_tasks_wake_a_loop_once(store: Store) -> None:
     wakeups = Wakeups()
-    waits = [store._message("orders", 0, 0) for _ in range(100)]
+    waits = [store._step_to_message(Call(None), "orders", 0, 0) for _ in range(100)]
     assert not any(wait.poll(wakeups, number) for number, wait in enumerate(waits))
     rung = select.poll()
     rung.register(wakeups.fileno(), select.POLLIN)
@@ -305,7 +304,7 @@ def test_exit_and_fork_with_a_waiting_task(directory: Path) -> None:
         assert store.recovery_report.clean_stop
 
 
-@pytest.mark.parametrize("kind", ["scan", "tail_log", "tail", "consumer"])
+@pytest.mark.parametrize("kind", ["scan", "follow", "tail", "consumer"])
 def test_a_cancelled_step_does_not_end_a_loop(directory: Path, kind: str) -> None:
     """The next step gets the message, whether the cancelled one waited for a thread or for a
     message."""
@@ -314,8 +313,8 @@ def test_a_cancelled_step_does_not_end_a_loop(directory: Path, kind: str) -> Non
         match kind:
             case "scan":
                 return store.scan()
-            case "tail_log":
-                return store.tail_log(0)
+            case "follow":
+                return store.follow(0)
             case "tail":
                 return store.tail("orders")
         return await store.consumer("billing", "orders", start_from="first")

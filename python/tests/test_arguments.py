@@ -26,6 +26,7 @@ RIGHT: dict[str, Any] = {
     "message": Message("orders", b"x"),
     "messages": [],
     "name": "a",
+    "max_messages": 1,
     "offset": 0,
     "path": "data",
     "queue_id": 0,

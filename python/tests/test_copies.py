@@ -66,7 +66,14 @@ def test_results_can_be_copied_and_pickled(open_store: OpenStore) -> None:
 
 
 def test_no_class_of_results_is_forgotten() -> None:
-    others = {"AppendResult", "CompletionGroup", "MappedBytes", "Message", "TransactionCheck"}
+    others = {
+        "AppendResult",
+        "Call",
+        "CompletionGroup",
+        "MappedBytes",
+        "Message",
+        "TransactionCheck",
+    }
     # Their messages can be copied.
     others |= {"DelayedMessage", "DelayedMessages"}
     for name, kind in vars(_native).items():

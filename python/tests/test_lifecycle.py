@@ -33,7 +33,8 @@ USES: dict[str, Callable[[Store], Any]] = {
     "read_at": lambda store: store.read_at(0),
     "read_log": lambda store: store.read_log(0),
     "scan": lambda store: list(store.scan()),
-    "tail": lambda store: next(store.tail("orders", 0, 1)),
+    "tail": lambda store: next(store.tail("orders", 1)),
+    "follow": lambda store: next(store.follow(store.max_offset)),
     "tail_log": lambda store: next(store.tail_log(store.max_offset)),
     "read": lambda store: store.read("orders", 0, 0),
     "queue_range": lambda store: store.queue_range("orders", 0),
@@ -239,7 +240,7 @@ def test_a_store_left_open_at_exit_is_closed(open_store: OpenStore, directory: P
         "store = cairnlog.Store.open(sys.argv[1], segment_size_bytes='1M', **sync)\n"
         "futures = [store.append_async('orders', b'%d' % n) for n in range(500)]\n"
         "def follow():\n"
-        "    for message in store.tail_log(0): pass\n"
+        "    for message in store.follow(0): pass\n"
         "threading.Thread(target=follow, daemon=True).start()\n"
     )
     for _ in range(3):

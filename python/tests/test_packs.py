@@ -82,7 +82,7 @@ def test_pages_advance_through_packs(any_store, reverse):
 
 def test_equal_messages_of_a_pack_have_their_own_ids(store):
     store.append_packed("doors", ["the door has opened"] * 5000)
-    messages = list(store.tail_log(0, topic="doors", timeout=0))
+    messages = list(store.follow(0, topic="doors", timeout=0))
     assert len({it.offset_message_id for it in messages}) == 5000
     assert store.find_by_message_id("doors", messages[4321].offset_message_id) == messages[4321]
 

@@ -21,7 +21,7 @@ def test_everything_can_be_read(store: Store) -> None:
     append(store, b"first")
     reader = Store.open_reader(store.path, segment_size_bytes=65536)
     assert repr(reader) == f'StoreReader("{store.path}", open)'
-    tail, log = reader.tail("t", 3), reader.tail_log(0)
+    tail, log = reader.tail("t", 3), reader.follow(0)
     for follower in (tail, log):
         message = follower.next_message(LONG)
         assert message is not None and bytes(message.body) == b"first"
@@ -107,7 +107,7 @@ def test_with_asyncio(store: Store) -> None:
             assert first is not None and second is not None and came
             assert [bytes(first.body), bytes(second.body)] == [b"first", b"second"]
             assert [bytes(message.body) async for message in reader.scan()] == [b"first", b"second"]
-            async for message in reader.tail_log(reader.min_offset, timeout=0.05):
+            async for message in reader.follow(reader.min_offset, timeout=0.05):
                 assert message.topic == "t"
             with await reader.read("t", 3, 0) as batch:
                 assert (len(batch), reader.max_offset > reader.min_offset) == (2, True)

@@ -217,7 +217,7 @@ def test_0_is_the_oldest_message_after_a_removal(open_store: OpenStore) -> None:
     assert store.wait_dispatched(store.positions().max_offset, LONG)
     assert store.remove_before(64 * 1024).files == 1
     oldest = store.read_at(store.min_offset)
-    assert store.tail_log(0, topic="orders").next_message(0) == oldest
+    assert store.follow(0, topic="orders").next_message(0) == oldest
     assert next(store.scan(0)) == next(store.scan()) == oldest
     with pytest.raises(cairnlog.OffsetError):
         store.scan(1)
@@ -226,17 +226,17 @@ def test_0_is_the_oldest_message_after_a_removal(open_store: OpenStore) -> None:
 def test_the_tail_of_a_topic_continues_where_a_scan_fails(open_store: OpenStore) -> None:
     store = open_store(segment_size_bytes=64 * 1024)
     saved = store.append("orders", "done").end_offset
-    tail, scan = store.tail_log(saved, topic="orders"), store.scan(saved, topic="orders")
+    tail, scan = store.follow(saved, topic="orders"), store.scan(saved, topic="orders")
     for number in range(100):
         store.append("others", f"{number:01000}")
     last = store.append("orders", "next")
     store.flush()
     assert store.wait_dispatched(last.end_offset, LONG)
     assert store.remove_before(last.physical_offset).files == 1
-    for following in (tail, store.tail_log(saved, topic="orders")):
+    for following in (tail, store.follow(saved, topic="orders")):
         assert following.next_message(0) == store.read_at(last.physical_offset)
     with pytest.raises(cairnlog.OffsetError):
         next(scan)
     for topic in ("others", None):
         with pytest.raises(cairnlog.OffsetError):
-            store.tail_log(saved, topic=topic)
+            store.follow(saved, topic=topic)

@@ -39,7 +39,7 @@ def test_next_message_waits_for_its_time(store: Store) -> None:
 
 def test_a_tail_gives_what_is_appended_later(store: Store) -> None:
     store.append("orders", b"before")
-    tail = store.tail_log(store.max_offset, timeout=LONG)
+    tail = store.follow(store.max_offset, timeout=LONG)
     writer = threading.Thread(target=lambda: [store.append("orders", b"%d" % n) for n in range(50)])
     writer.start()
     bodies = [bytes(next(tail).body) for _ in range(50)]
@@ -59,7 +59,7 @@ def test_an_iterator_keeps_its_store_alive(directory: Path) -> None:
 def test_a_scan_of_a_store_closed_meanwhile_raises(open_store: OpenStore) -> None:
     store = open_store()
     store.append("orders", b"x")
-    scan, tail = store.scan(), store.tail_log(0)
+    scan, tail = store.scan(), store.follow(0)
     store.close()
     for iterator in (scan, tail):
         with pytest.raises(cairnlog.ClosedError):
@@ -110,7 +110,7 @@ def test_contents_come_once_and_in_order(open_store: OpenStore) -> None:
     assert scan.offset == placed[-1].end_offset
     assert contents_of(store.scan(topic="b")) == bodies[1::2]
     with Store.open_reader(store.path) as reader:
-        tail = reader.tail_log(0, topic="a", timeout=0)
+        tail = reader.follow(0, topic="a", timeout=0)
         assert contents_of(tail) == bodies[::2]
     with pytest.raises(cairnlog.ClosedError):
         tail.next_contents()
@@ -120,7 +120,7 @@ def test_contents_come_once_and_in_order(open_store: OpenStore) -> None:
 
 
 def test_contents_of_a_tail_are_waited_for(store: Store) -> None:
-    tail = store.tail_log(store.max_offset, timeout=LONG)
+    tail = store.follow(store.max_offset, timeout=LONG)
     writer = threading.Thread(target=lambda: store.append("orders", b"later"))
     writer.start()
     assert tail.next_contents() == [b"later"]
@@ -160,7 +160,7 @@ def test_contents_of_the_present_file_survive_retention(open_store: OpenStore) -
     bodies = [b"%04d" % number * 250 for number in range(600)]
     files = [store.append("orders", body).physical_offset // size for body in bodies]
     store.flush()
-    tail = store.tail_log(0, timeout=0)
+    tail = store.follow(0, timeout=0)
     first = tail.next_contents()
     assert store.remove_before(2 * size).files == 2
     kept = [body for body, file in zip(bodies, files, strict=True) if file != 1]

@@ -82,3 +82,46 @@ def test_an_event_loop_waits_and_commits(tmp_path):
             assert [message.text() async for message in store.scan(name="uplink")] == ["b"]
 
     asyncio.run(asyncio.wait_for(main(), LONG))
+
+
+class Recording:
+    """A store that records on which threads names are opened, and lets those wait."""
+
+    def __init__(self, store):
+        self.store, self.threads, self.may_open = store, [], threading.Event()
+
+    def scan(self, *arguments, name=None, **named):
+        if name is not None:
+            self.threads.append(threading.current_thread())
+            assert self.may_open.wait(LONG)
+        return self.store.scan(*arguments, name=name, **named)
+
+    def __getattr__(self, name):
+        return getattr(self.store, name)
+
+
+def test_an_event_loop_does_not_wait_while_a_name_is_saved(store):
+    first, second = (store.append("orders", body) for body in "ab")
+
+    async def main():
+        opened = AsyncStore(store)
+        opened._native = recording = Recording(store)
+        with pytest.raises(cairnlog.OffsetError):
+            opened.scan(second.end_offset + 1, name="uplink")
+        moved = opened.scan(first.end_offset, name="uplink")
+        assert moved.offset == first.end_offset
+        moved.close()
+        # This one must find the name moved and released.
+        later = opened.scan(name="uplink")
+        recording.may_open.set()
+        async with later:
+            assert [message.text() async for message in later] == ["b"]
+            with pytest.raises(cairnlog.LockedError):
+                await anext(opened.scan(0, name="uplink"))
+        assert threading.current_thread() not in recording.threads
+        opened.scan(second.end_offset, name="uplink").close()
+        await opened.close()
+
+    asyncio.run(main())
+    with Store.open_reader(store.path) as reader:
+        assert reader.scan(name="uplink").offset == second.end_offset

@@ -190,7 +190,7 @@ def test_a_cancelled_task_loses_no_message(open_store, directory):
     run(main())
 
 
-@pytest.mark.parametrize("call", ["scan", "tail_log"])
+@pytest.mark.parametrize("call", ["scan", "follow"])
 def test_other_tasks_run_while_one_works_through_read_messages(open_store, directory, call):
     with open_store() as store:
         append_all(store, [b"x"] * 4000)

@@ -62,7 +62,7 @@ def test_a_process_that_only_reads_takes_over_for_delayed_jobs(
     leader = start().open()
     store = open_store(**SHARED)
     leader.run("store.append('mails', 'remind Ada', delay=1); store.close()")
-    assert next(store.tail_log(0, topic="mails", timeout=LONG)).text() == "remind Ada"
+    assert next(store.follow(0, topic="mails", timeout=LONG)).text() == "remind Ada"
 
 
 def test_a_reader_does_not_take_over(open_store: OpenStore, start: Start, directory: Path) -> None:
@@ -70,7 +70,7 @@ def test_a_reader_does_not_take_over(open_store: OpenStore, start: Start, direct
     with cairnlog.Store.open_reader(directory) as reader:
         leader.run("store.append('mails', 'remind Ada', delay=3600)")
         assert leader.exit() == 0
-        assert list(reader.tail_log(0, topic="mails", timeout=0.1)) == []
+        assert list(reader.follow(0, topic="mails", timeout=0.1)) == []
         # Any leader would keep this opening out.
         open_store().close()
 

@@ -187,7 +187,7 @@ def test_no_awaited_call_blocks_the_loop(open_store: OpenStore, start: Start) ->
     async def main(store: AsyncStore) -> None:
         end = (await store.send("jobs", "0")).end_offset
         consumer, idle = await store.consumer("a", "jobs"), await store.consumer("b", "jobs")
-        tails = [store.tail("jobs", 0, 1), store.tail("jobs"), store.tail_log(end)]
+        tails = [store.tail("jobs", 0, 1), store.tail("jobs"), store.follow(end)]
         await tails[1].next_message(LONG)
         leader.stop()
         calls = [

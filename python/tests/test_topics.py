@@ -69,7 +69,7 @@ def test_a_topic_over_all_its_queues(store: cairnlog.Store) -> None:
     assert len(list(store.scan(filter="new"))) == 20
     with cairnlog.Store.open_reader(store.path) as reader:
         assert isinstance(reader, StoreReader)
-        following = reader.tail_log(0, topic="orders", timeout=0)
+        following = reader.follow(0, topic="orders", timeout=0)
         assert [message.text() for message in following] == even
         store.append("others", "x")
         assert following.next_message(0.01) is None
@@ -83,7 +83,7 @@ def test_a_long_log_without_matches_is_read_to_its_end(store: cairnlog.Store) ->
     store.append_many(cairnlog.Message("others", "x") for _ in range(25_000))
     store.append("orders", "last")
     assert [message.text() for message in store.scan(topic="orders")] == ["last"]
-    found = store.tail_log(0, topic="orders").next_message(0)
+    found = store.follow(0, topic="orders").next_message(0)
     assert found is not None
 
 

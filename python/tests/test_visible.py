@@ -37,7 +37,7 @@ def test_a_scan_has_no_message_that_was_taken_back_or_is_not_due(store: Store) -
     wanted = ["plain", "committed", "delayed"]
     with Store.open_reader(store.path) as reader:
         for source in (store, reader):
-            assert texts(source.scan()) == texts(source.tail_log(0, timeout=0)) == wanted
+            assert texts(source.scan()) == texts(source.follow(0, timeout=0)) == wanted
             assert texts(source.scan(reverse=True)) == wanted[::-1]
             assert texts(source.scan(topic="RMQ_SYS_TRANS_HALF_TOPIC")) == [
                 "rolled back",

@@ -12,7 +12,7 @@ from cairnlog import Store
 from conftest import LONG, NEVER, engine_threads, take_turns, wait_until
 
 WAITS: dict[str, Callable[[Store], Any]] = {
-    "tail of the log": lambda store: next(store.tail_log(store.max_offset)),
+    "tail of the log": lambda store: next(store.follow(store.max_offset)),
     "tail of a queue": lambda store: next(store.tail("orders")),
     "next_message of a queue": lambda store: store.tail("orders", 1).next_message(NEVER),
     "poll": lambda store: store.consumer("billing", "orders").poll(),
@@ -20,7 +20,7 @@ WAITS: dict[str, Callable[[Store], Any]] = {
     "wait_message": lambda store: store.wait_message("orders", 0, 0),
     "wait_dispatched": lambda store: store.wait_dispatched(1 << 40),
     "next_message": lambda store: store.scan().next_message(NEVER),
-    "read through an iterator": lambda store: list(store.tail_log(0, timeout=NEVER)),
+    "read through an iterator": lambda store: list(store.follow(0, timeout=NEVER)),
 }
 
 

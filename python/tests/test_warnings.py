@@ -30,7 +30,7 @@ def test_a_tail_without_queues_says_that_it_may_have_missed_messages(
     appended = [store.append("changes", "x" * 1000) for _ in range(200)]
     store.flush()
     store.remove_before(appended[-1].end_offset)
-    assert next(store.tail_log(appended[9].end_offset, topic="changes")).queue_offset > 10
+    assert next(store.follow(appended[9].end_offset, topic="changes")).queue_offset > 10
     wait_until(lambda: any("strict_tail" in text for text in warnings))
 
 

@@ -93,7 +93,7 @@ def test_a_table_has_the_rest_of_its_scan(pyarrow, store, options, count):
 
 
 def test_a_tail_and_a_scan_of_asyncio_are_tables(pyarrow, store, tmp_path):
-    assert len(check_has_rest(pyarrow, store.tail_log(0, topic="orders", timeout=0))) == 103
+    assert len(check_has_rest(pyarrow, store.follow(0, topic="orders", timeout=0))) == 103
 
     async def count():
         async with await AsyncStore.open_reader(tmp_path / "data") as reader:

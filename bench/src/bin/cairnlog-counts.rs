@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use cairnlog::bindings::{AnyTail, FirstMessage, ReadInto};
+use cairnlog::bindings::{Call, ReadAhead, ReadInto, Source, Taken};
 use cairnlog::{
     Completion, CompletionSink, Consumer, ConsumerOptions, DelayQuery, Delivery, FlushMode,
     LogReader, Message, PhysicalOffset, Preset, ReadRequest, ScanOptions, Store, StoreOptions,
@@ -204,15 +204,15 @@ fn reads(path: &Path, body: &[u8], size: &str) -> Result<()> {
     })?;
     let mut messages = Vec::new();
     measure(&format!("refill 32 views of a new cursor, {size}"), || {
-        let mut cursor = AnyTail::Topic(store.scan(PhysicalOffset::new(0))?);
-        Ok(cursor.refill(&mut messages, 32, Duration::ZERO)?)
+        let mut cursor = ReadAhead::new(store.scan(PhysicalOffset::new(0))?);
+        let sink = ReadInto::Views { views: &mut messages, max: 32 };
+        Ok(cursor.step(&mut Call::new(Duration::ZERO), usize::MAX, sink).map(drop)?)
     })?;
     measure(&format!("visit 32 records of a new scan, {size}"), || {
         let mut left = 1..32;
-        let sink = ReadInto::Function(&mut |_| left.next().is_some());
+        let sink = ReadInto::Function(&mut |_| left.next().map_or(Taken::AsLast, |_| Taken::Yes));
         let mut scan = store.scan(PhysicalOffset::new(0))?;
-        black_box(scan.read_ahead(FirstMessage::Search, usize::MAX, sink)?);
-        Ok(())
+        Ok(scan.step(&mut Call::new(Duration::ZERO), usize::MAX, sink).map(drop)?)
     })?;
     let reader = Store::open_reader(path, &StoreOptions::default())?;
     let end = reader.max_offset();

@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::time::Duration;
 
-use cairnlog::bindings::{BorrowedMessage, FirstMessage, ReadInto};
+use cairnlog::bindings::{self, BorrowedMessage, Call, ReadInto, Source, Taken};
 use cairnlog::{MessageView, PhysicalOffset, RecordView, Scan};
 
 use super::queue::QueueFiles;
@@ -155,11 +156,15 @@ fn next_match(
     let mut found = None;
     let mut take = |message: BorrowedMessage<'_>| {
         found = test(&message.record()).then(|| message.to_view());
-        found.is_none()
+        if found.is_none() { Taken::Yes } else { Taken::AsLast }
     };
-    let filled =
-        scan.read_ahead(FirstMessage::Search, TESTED_BYTES, ReadInto::Function(&mut take))?;
-    Ok(found.map(Found::Message).or((!filled.is_at_end).then_some(Found::Nothing)))
+    let mut call = Call::new(Duration::ZERO);
+    match scan.step(&mut call, TESTED_BYTES, ReadInto::Function(&mut take))? {
+        bindings::Step::Read { .. } | bindings::Step::Pause => {}
+        bindings::Step::Wait(wait) => wait.block()?,
+        bindings::Step::TimedOut | bindings::Step::End => return Ok(None),
+    }
+    Ok(Some(found.map_or(Found::Nothing, Found::Message)))
 }
 
 /// The physical offsets between which the wanted messages are. `None` for the oldest message.

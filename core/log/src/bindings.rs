@@ -7,10 +7,10 @@ pub use crate::files::codec::batch_encoder::{BatchEncoder, add_batch_item};
 pub use crate::files::codec::batch_place::note_place;
 pub use crate::files::codec::kept::Buffer;
 
-// Reads many messages in one call, without a view for each.
-pub use crate::commit_log::{
-    BorrowedMessage, Filled, FirstMessage, ReadInto, SavePosition, Stretch,
-};
+// Reads a scan or a tail in steps, and waits between them.
+pub use crate::commit_log::{BorrowedMessage, ReadAhead, ReadInto, Source, Stretch, Taken};
+pub use crate::runtime::step::{Call, Step};
+pub use crate::runtime::wait::Wait;
 
 // Shows a message in another language.
 pub use crate::files::codec::properties::table::is_changed_by_delivery;

@@ -68,11 +68,8 @@ pub use crate::commit_log::presence::check_none_lost;
 pub use crate::commit_log::recover::durable_is_missing;
 
 // Finds the end of a log that grows.
-pub use crate::commit_log::ScanEnd;
-pub use crate::read::{
-    DurableHere, DurableThere, KnownEnds, LEAST_PAUSE, LastRefresh, MAX_PAUSE, SyncingEnd,
-    TailLimit, WatchedLog,
-};
+pub use crate::commit_log::{AskForSync, ScanEnd};
+pub use crate::read::{DurableHere, KnownEnds, LastRefresh, SyncingEnd, TailLimit, WatchedLog};
 
 // Decides whether a log file can be removed.
 pub use crate::followers::{FollowerProgress, followed_before};

@@ -12,7 +12,7 @@ mod log_tail;
 mod reader;
 mod scans;
 mod snapshot;
-mod tail_ends;
+mod tails;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -28,12 +28,11 @@ pub use snapshot::LogSnapshot;
 
 use crate::collections::Sort;
 use crate::delivery::read::{
-    AnyQueues, KeyKind, QueueBatch, ReadRequest, Reading, RemoteQueues, Search, Source, Tail,
+    AnyQueues, KeyKind, QueueBatch, ReadRequest, Reading, RemoteQueues, Search, Source,
     TimeBoundary, WaitFuture, WatchedStore,
 };
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::mapped::MappedFileQueue;
-use crate::filter::Filter;
 use crate::indexes::consume_queue::without_queues;
 use crate::job_types::item_id::message_id_of;
 use crate::jobs::Identity;
@@ -282,7 +281,10 @@ impl ReadableStore {
             }
             WrittenBy::OtherProcess(watched) => {
                 watched.update_end();
-                watched.wait_readable_async(offset.get())
+                let of_log = Arc::clone(&watched.of_log);
+                watched.wait_async(move || {
+                    of_log.log.committed().get() > offset.get() || of_log.check().is_err()
+                })
             }
         }
     }
@@ -387,20 +389,6 @@ impl ReadableStore {
         self.reading_now()?.queue_ids(topic)
     }
 
-    /// Whether this is a cluster that does not list the topic now. A tail then waits for it, while
-    /// a read would fail if no broker is known.
-    ///
-    /// # Errors
-    ///
-    /// - [`Status::BrokerUnavailable`]: no name server answers.
-    #[doc(hidden)]
-    pub fn is_unlisted(&self, topic: &str) -> Result<bool> {
-        match &self.written_by {
-            WrittenBy::Cluster(queues) => Ok(!queues.is_listed(topic)?),
-            _ => Ok(false),
-        }
-    }
-
     /// Waits until a queue can be read at a queue offset. The queue need not exist yet. Returns
     /// false if the time ran out or the store or reader was closed meanwhile.
     ///
@@ -448,54 +436,6 @@ impl ReadableStore {
             return queues.wait_message_async(topic, queue_id, offset.get());
         }
         self.reading_of(topic, queue_id)?.wait_message_async(topic, queue_id, offset.get())
-    }
-
-    /// Returns a future that is ready when one of a topic's queues has a message at its offset in
-    /// `queues`, when the topic has a queue that is not in `queues`, or when the store or reader is
-    /// closed.
-    ///
-    /// # Errors
-    ///
-    /// Those of [`ReadableStore::wait_message_async`].
-    #[doc(hidden)]
-    pub fn wait_topic_async(
-        &self,
-        topic: &str,
-        queues: &[(i32, QueueOffset)],
-    ) -> Result<impl Future<Output = ()> + Send + use<>> {
-        let local = || self.reading_now().cloned().map(AnyQueues::Local);
-        self.remote().map_or_else(local, Ok)?.wait_topic_async(topic, queues)
-    }
-
-    /// Returns an iterator that reads a queue from a queue offset on and can wait for new messages.
-    /// A queue without messages can be read from any queue offset on: the iterator waits for it.
-    ///
-    /// In a [`Store`](crate::Store) on a directory, it returns only durable messages, unless
-    /// `read_uncommitted` is set. It asks for their sync and waits for it, whatever its timeout is.
-    /// It fails if messages that it has not returned are gone, unless `strict_tail` is off. The
-    /// offset 0 stands for the oldest message.
-    ///
-    /// If the queue has messages but ends before the offset, as in a restored backup, the iterator
-    /// begins at its end. The store logs a warning.
-    ///
-    /// # Errors
-    ///
-    /// - [`Status::OffsetOutOfRange`]: the offset is not 0, and messages from there on are gone.
-    /// - [`Status::TopicEmpty`], [`Status::TopicTooLong`], [`Status::TopicIllegal`],
-    ///   [`Status::QueueIdIllegal`]: there can be no such queue.
-    /// - [`Status::Io`], [`Status::TooManyOpenFiles`]: a queue file cannot be read.
-    pub fn tail(
-        &self,
-        topic: &str,
-        queue_id: i32,
-        from: QueueOffset,
-        filter: Filter,
-    ) -> Result<Tail> {
-        let mut rules = self.tail_rules();
-        let from = self.begin_tail(topic, queue_id, from, &filter, &mut rules)?;
-        let local = || self.reading().cloned().map(AnyQueues::Local);
-        let queues = self.remote().map_or_else(local, Ok)?;
-        Ok(Tail::new(queues, rules, self.syncing_end(), topic, queue_id, from, filter))
     }
 
     /// Finds the newest messages of a topic that have a key. Returns at most `max_messages`, in log
@@ -571,7 +511,7 @@ impl ReadableStore {
             _ => Vec::new(),
         };
         found.retain(|job| job.record().may_be_stored_within(begin_ms, end_ms, now_ms));
-        let limit = self.end_for_reads().map_or(u64::MAX, |end| end.limit(0));
+        let limit = self.end_for_reads().map_or(u64::MAX, |end| end.limit_when_known(0));
         let times = (begin_ms, end_ms);
         let deleted = &*reading.deletions.now();
         let search = Search { topic, key, kind, times, max_messages, limit, deleted };

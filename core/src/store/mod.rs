@@ -32,7 +32,7 @@ use std::time::Duration;
 use cairnlog_log::internals::{Caller, check_format, is_log_alone, plan_recovery};
 use cairnlog_log::{Pending, RecoveryReport};
 
-pub use handle::{AnyTail, StoreHandle};
+pub use handle::StoreHandle;
 use kind::Kind;
 pub use message_check::MessageCheck;
 pub use queue_appender::QueueAppender;

@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, eventually, wait_for_queues};
+use crate::bindings::{self, ReadInto, Source, Step};
 use crate::opening::Environment;
 use crate::{
     AppendResult, Filter, FlushMode, Message, PhysicalOffset, QueueOffset, ReadRequest,
@@ -166,8 +167,10 @@ fn the_tail_of_a_topic_waits_for_the_sync_also_without_queues() {
         let Processes { reader, writer, .. } = &processes;
         let mut tail = reader.follow("t", START, Filter::all()).unwrap();
         assert!(tail.next_timeout(Duration::from_millis(5)).unwrap().is_none());
-        assert!(!reader.wait_for_tail(START, Duration::ZERO).unwrap());
-        let mut wait = Box::pin(reader.wait_for_tail_async(START).unwrap());
+        let sink = ReadInto::Views { views: &mut Vec::new(), max: 1 };
+        let step = tail.step(&mut bindings::Call::new(PATIENCE), 1, sink).unwrap();
+        let Step::Wait(wait) = step else { panic!("{step:?}") };
+        let mut wait = Box::pin(wait);
         let mut is_over =
             move || wait.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready();
         assert!(!is_over());

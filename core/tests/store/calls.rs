@@ -4,9 +4,10 @@ use std::fmt::Debug;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
+use cairnlog::bindings::Source;
 use cairnlog::{
-    Completion, CompletionSink, ConsumerOptions, DelayQuery, EncodedBatch, FlushMode, Message,
-    PhysicalOffset, QueueOffset, ReadRequest, Result, Role, ScanOptions, Status, Store,
+    Completion, CompletionSink, ConsumerOptions, DelayQuery, EncodedBatch, Filter, FlushMode,
+    Message, PhysicalOffset, QueueOffset, ReadRequest, Result, Role, ScanOptions, Status, Store,
     StoreOptions, TransactionAnswer, TransactionCheck, encode_batch,
 };
 
@@ -181,11 +182,10 @@ fn ask_the_rest(store: &Store, end: PhysicalOffset, answers: &mut Answers) {
     answers.result("wait_dispatched", store.wait_dispatched(end, LONG));
     answers.result("wait_dispatched beyond the end", store.wait_dispatched(beyond, Duration::ZERO));
     answers.result("wait_dispatched_async", store.wait_dispatched_async(end).map(output));
-    let range = store.queue_range("t", 0);
-    let has_message = matches!(range, Ok(Some(_)));
-    answers.result("queue_range", range);
-    let wait = store.wait_topic_async("t", &[(0, first)]);
-    answers.result("wait_topic_async", wait.map(|wait| has_message.then(|| output(wait))));
+    answers.result("queue_range", store.queue_range("t", 0));
+    let of_topic = store.tail_of_topic("t", first, &Filter::all());
+    let found = of_topic.and_then(|mut tail| tail.read_many(1, Duration::ZERO));
+    answers.result("tail_of_topic", found.map(|found| found.len()));
     answers.result("begin_flush", store.begin_flush().and_then(output));
     let newest_first = ScanOptions::new().reverse(true);
     answers.result("scan_with", store.scan_with(&newest_first).map(Iterator::count));

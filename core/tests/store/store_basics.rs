@@ -18,7 +18,7 @@ in_each_role!(
     a_follower_sees_what_is_appended_and_ends_with_the_store,
     reading_elsewhere_than_at_a_record_is_an_error,
     a_second_opener_is_refused_and_nothing_is_made_without_leave,
-    a_follower_that_lags_ends_with_the_store,
+    a_follower_that_lags_fails_with_the_store,
     a_read_during_the_close_finds_everything_or_says_so,
 );
 
@@ -211,7 +211,7 @@ fn a_second_opener_is_refused_and_nothing_is_made_without_leave() {
 
 /// A follower may still have messages to read when the store is closed. It must end, because their
 /// files are gone.
-fn a_follower_that_lags_ends_with_the_store() {
+fn a_follower_that_lags_fails_with_the_store() {
     let directory = tempfile::tempdir().unwrap();
     let store = TestStore::open(directory.path(), &small(FlushMode::Async, false)).unwrap();
     let mut scan = store.scan(PhysicalOffset::new(0)).unwrap();
@@ -221,11 +221,8 @@ fn a_follower_that_lags_ends_with_the_store() {
     }
     assert!(scan.next_timeout(Duration::ZERO).unwrap().is_some());
     store.close().unwrap();
-    let mut left = 0;
-    while scan.next_timeout(LONG).unwrap().is_some() {
-        left += 1;
-    }
-    assert_eq!(left, 2, "those in the file the scan had pinned");
+    assert_eq!(scan.next_many(9, LONG).unwrap().len(), 2, "those in the file the scan had pinned");
+    assert_eq!(scan.next_timeout(LONG).unwrap_err().status(), Status::StoreClosed);
 }
 
 /// While a store closes, some of its files are gone already. A reader must learn of the close, and

@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use cairnlog::bindings::{Call, ReadInto, Source, Step};
 use cairnlog::{
     ConsumerOptions, Filter, Message, MessageView, PhysicalOffset, QueueOffset, ReadableStore,
-    Result, Scan, StartFrom, Status, Store, Tail,
+    Result, Scan, ScanOptions, StartFrom, Status, Store, Tail,
 };
 
 use crate::common::{LONG, patient_options};
@@ -26,6 +27,16 @@ in_each_role!(
     a_tail_fails_if_a_message_between_moved_ones_is_gone,
     a_tail_fails_if_its_messages_were_deleted_with_their_topic,
     without_strict_tail_a_tail_skips,
+    a_tail_asks_for_no_sync_of_messages_that_it_does_not_want,
+    a_tail_passes_removed_files_that_it_has_examined,
+    a_tail_that_begins_after_the_durable_end_asks_for_a_sync,
+    a_tail_that_begins_after_the_end_of_its_queue_fails,
+    a_named_scan_that_does_not_wait_ends_beside_a_writer,
+    a_named_scan_returns_each_message_that_was_flushed_before_its_call,
+    a_close_fails_a_read_that_has_messages_left,
+    a_close_ends_a_wait_at_the_end_without_an_error,
+    a_tail_of_all_queues_keeps_the_order_of_the_log,
+    a_tail_returns_many_messages_and_waits_only_for_the_first,
 );
 
 const OLDEST: PhysicalOffset = PhysicalOffset::new(0);
@@ -63,6 +74,31 @@ fn of_queue(store: &ReadableStore, from: u64, filter: &str) -> Result<Tail> {
 
 fn of_topic(store: &ReadableStore, from: PhysicalOffset, filter: &str) -> Result<Scan> {
     store.follow("t", from, Filter::tags(filter).unwrap())
+}
+
+fn of_all_queues(store: &ReadableStore, filter: &str) -> Box<dyn Source> {
+    Box::new(store.tail_of_topic("t", QueueOffset::new(0), &Filter::tags(filter).unwrap()).unwrap())
+}
+
+/// Each kind of tail for the messages of the topic `t` that have the tag `a`.
+fn each_tail(store: &ReadableStore) -> [Box<dyn Source>; 4] {
+    let named = ScanOptions::new().topic("t").filter(Filter::tags("a").unwrap()).name("uplink");
+    [
+        Box::new(of_queue(store, 0, "a").unwrap()),
+        of_all_queues(store, "a"),
+        Box::new(of_topic(store, OLDEST, "a").unwrap()),
+        Box::new(store.scan_with(&named).unwrap()),
+    ]
+}
+
+/// Takes the steps of a call until it would wait, or is over.
+fn step(tail: &mut dyn Source, call: &mut Call) -> Result<Step> {
+    loop {
+        match tail.step(call, 1, ReadInto::Views { views: &mut Vec::new(), max: 1 }) {
+            Ok(Step::Pause) => {}
+            other => return other,
+        }
+    }
 }
 
 /// How many messages a tail returns, or why it fails.
@@ -107,12 +143,12 @@ fn the_offset_of_a_tail_passes_no_unwanted_message_that_is_not_durable() {
     queue.next().unwrap().unwrap();
     assert!(queue.offset().get() == 1 && durable(&store) < end);
     assert!(queue.next().is_none());
-    assert!(queue.offset().get() == 2 && durable(&store) == end);
-
-    let end = append(&store, "other", "a");
-    let mut topic = of_topic(&store, end, "a").unwrap();
-    assert!(topic.next().is_none());
-    assert_eq!((topic.offset(), durable(&store)), (end, end));
+    let mut topic = of_topic(&store, OLDEST, "a").unwrap();
+    assert_eq!(count(Ok(&mut topic)), Ok(1));
+    assert_eq!((queue.offset().get(), topic.offset()), (1, durable(&store)));
+    store.flush().unwrap();
+    assert!(queue.next().is_none() && topic.next().is_none());
+    assert_eq!((queue.offset().get(), topic.offset()), (2, end));
 }
 
 fn a_waiting_tail_gets_a_lone_message_without_a_flush() {
@@ -181,9 +217,11 @@ fn a_tail_keeps_its_timeout_beside_a_writer_of_unwanted_messages() {
         });
         let mut queue = of_queue(&store, 0, "a").unwrap();
         let mut topic = of_topic(&store, OLDEST, "a").unwrap();
+        let mut all = of_all_queues(&store, "a");
         for timeout in [50, 0].map(Duration::from_millis) {
             assert!(queue.next_timeout(timeout).unwrap().is_none());
             assert!(topic.next_timeout(timeout).unwrap().is_none());
+            assert!(all.read_many(1, timeout).unwrap().is_empty());
         }
         is_done.store(true, Ordering::Relaxed);
     });
@@ -320,4 +358,181 @@ fn without_strict_tail_a_tail_skips() {
     let left = count(of_queue(&store, 0, "*"));
     assert!(left.is_ok_and(|left| (1..60).contains(&left)));
     assert_eq!([count(of_queue(&store, 1, "*")), count(running)], [left; 2]);
+}
+
+fn a_tail_asks_for_no_sync_of_messages_that_it_does_not_want() {
+    let pool = [("transient_store_pool_enable", "true"), ("transient_store_pool_size", "8")];
+    for named in [&[][..], &pool] {
+        let directory = tempfile::tempdir().unwrap();
+        let store = open(directory.path(), named);
+        let mut tails = each_tail(&store);
+        for _ in 0..3 {
+            let before = durable(&store);
+            // One read of a queue examines fewer.
+            (0..900).for_each(|_| _ = append(&store, "t", "b"));
+            append(&store, "other", "a");
+            for tail in &mut tails {
+                assert!(tail.read_many(1, Duration::ZERO).unwrap().is_empty());
+                assert!(tail.read_many(1, Duration::from_millis(1)).unwrap().is_empty());
+            }
+            assert_eq!(durable(&store), before, "{named:?}");
+            for index in 0..tails.len() {
+                let end = append(&store, "t", "a");
+                let found = tails[index].read_many(9, LONG).unwrap();
+                assert_eq!(durable(&store), end, "{named:?}");
+                assert_eq!(found[0].end_offset(), end);
+                tails.iter_mut().for_each(|tail| drop(tail.read_many(9, Duration::ZERO).unwrap()));
+            }
+        }
+    }
+}
+
+fn a_tail_passes_removed_files_that_it_has_examined() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path(), &[("consume_queue_enable", "false")]);
+    let mut tail = of_topic(&store, OLDEST, "*").unwrap();
+    fill(&store, "other");
+    assert!(tail.next().is_none());
+    remove_all_but_the_last_file(&store);
+    append(&store, "t", "a");
+    assert_eq!(count(Ok(tail)), Ok(1));
+}
+
+fn a_tail_that_begins_after_the_durable_end_asks_for_a_sync() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path(), &[]);
+    let end = append(&store, "t", "b");
+    assert_eq!((count(of_queue(&store, 1, "a")), durable(&store)), (Ok(0), end));
+    let end = append(&store, "other", "a");
+    assert_eq!((count(of_topic(&store, end, "a")), durable(&store)), (Ok(0), end));
+}
+
+fn a_tail_that_begins_after_the_end_of_its_queue_fails() {
+    for is_strict in [true, false] {
+        let directory = tempfile::tempdir().unwrap();
+        let named = [("strict_tail", if is_strict { "true" } else { "false" })];
+        let store = open(directory.path(), &named);
+        let options = patient_options().with(|it| it.strict_tail = is_strict);
+        let reader = Store::open_reader(directory.path(), &options).unwrap();
+        for (end, lenient) in [(0, 1), (1, 1), (2, 2)] {
+            for readable in [&**store, &*reader] {
+                let begin = |from| of_queue(readable, from, "*").map(|tail| tail.offset().get());
+                let expected = if is_strict { Err(Status::OffsetOutOfRange) } else { Ok(lenient) };
+                assert_eq!(begin(end + 1).map_err(|error| error.status()), expected);
+                assert_eq!(begin(end).unwrap(), end);
+            }
+            append(&store, "t", "a");
+        }
+    }
+}
+
+fn a_named_scan_that_does_not_wait_ends_beside_a_writer() {
+    // The second writer also syncs by itself, so the scan never reaches the durable end.
+    for flushes in [false, true] {
+        let directory = tempfile::tempdir().unwrap();
+        let store = open(directory.path(), &[]);
+        (0..3).for_each(|_| _ = append(&store, "t", "a"));
+        let mut scan = store.scan_with(&ScanOptions::new().name("export")).unwrap();
+        for expected in [3, 6] {
+            let syncs = store.leader().stats().syncs;
+            let write = |_: &_| {
+                append(&store, "t", "a");
+                flushes.then(|| store.flush().unwrap());
+                append(&store, "t", "a");
+            };
+            assert_eq!(scan.by_ref().take(99).inspect(write).count(), expected);
+            assert!(flushes || store.leader().stats().syncs == syncs + 1);
+            if flushes {
+                break;
+            }
+        }
+        assert!(scan.next_timeout(LONG).unwrap().is_some());
+    }
+}
+
+fn a_named_scan_returns_each_message_that_was_flushed_before_its_call() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path(), &[]);
+    let mut scan = store.scan_with(&ScanOptions::new().name("export")).unwrap();
+    for _ in 0..5 {
+        let end = append(&store, "t", "a");
+        store.flush().unwrap();
+        assert_eq!(scan.next().unwrap().unwrap().end_offset(), end);
+    }
+}
+
+fn a_close_fails_a_read_that_has_messages_left() {
+    for is_strict in ["true", "false"] {
+        let directory = tempfile::tempdir().unwrap();
+        let store = open(directory.path(), &[("strict_tail", is_strict)]);
+        let reader = Store::open_reader(directory.path(), &patient_options()).unwrap();
+        let mut reads = Vec::from(each_tail(&store));
+        reads.push(Box::new(store.scan(OLDEST).unwrap()));
+        reads.push(Box::new(reader.scan(OLDEST).unwrap()));
+        reads.push(Box::new(of_queue(&reader, 0, "a").unwrap()));
+        fill(&store, "other");
+        append(&store, "t", "a");
+        store.flush().unwrap();
+        reader.close();
+        store.close().unwrap();
+        for (index, read) in reads.iter_mut().enumerate() {
+            let found = read.read_many(999, Duration::ZERO).map(|all| all.len());
+            assert_eq!(found.map_err(|error| error.status()), Err(Status::StoreClosed), "{index}");
+        }
+    }
+}
+
+fn a_close_ends_a_wait_at_the_end_without_an_error() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path(), &[]);
+    append(&store, "t", "b");
+    append(&store, "other", "a");
+    let waiting = each_tail(&store).map(|mut tail| {
+        let mut call = Call::new(LONG);
+        let Step::Wait(wait) = step(&mut *tail, &mut call).unwrap() else { panic!("no wait") };
+        (tail, call, wait)
+    });
+    store.close().unwrap();
+    for (mut tail, mut call, wait) in waiting {
+        wait.block().unwrap();
+        assert!(matches!(step(&mut *tail, &mut call), Ok(Step::End)), "{tail:?}");
+    }
+}
+
+fn a_tail_of_all_queues_keeps_the_order_of_the_log() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path(), &[]);
+    let mut placed = Vec::new();
+    for number in 0..600 {
+        let queue_id = if number % 50 == 0 { 0 } else { 1 + number % 3 };
+        let message = Message::new("t", b"m").queue_id(queue_id);
+        placed.push(store.append(&message).unwrap().physical_offset);
+        if number == 120 {
+            store.flush().unwrap();
+        }
+    }
+    let mut tail = of_all_queues(&store, "*");
+    let mut found = tail.read_many(1, Duration::ZERO).unwrap();
+    // The first read has left out what was not durable.
+    store.flush().unwrap();
+    found.extend(tail.read_many(999, Duration::ZERO).unwrap());
+    assert_eq!(found.iter().map(MessageView::physical_offset).collect::<Vec<_>>(), placed);
+    let Step::Wait(wait) = step(&mut *tail, &mut Call::new(LONG)).unwrap() else {
+        panic!("no wait")
+    };
+    store.leader().append(&Message::new("t", b"new").queue_id(7)).unwrap();
+    wait.block().unwrap();
+    assert_eq!(tail.read_many(9, Duration::ZERO).unwrap()[0].queue_id(), 7);
+}
+
+fn a_tail_returns_many_messages_and_waits_only_for_the_first() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path(), &[]);
+    (0..250).for_each(|_| _ = append(&store, "t", "a"));
+    let mut queue = of_queue(&store, 0, "*").unwrap();
+    let mut topic = of_topic(&store, OLDEST, "*").unwrap();
+    for (timeout, expected) in [(LONG, 200), (LONG, 50), (Duration::ZERO, 0)] {
+        assert_eq!(queue.next_many(200, timeout).unwrap().len(), expected);
+        assert_eq!(topic.next_many(200, timeout).unwrap().len(), expected);
+    }
 }

@@ -88,13 +88,14 @@ fn no_tail_poller_is_left_behind() {
     options.segment_size_bytes = 64 * 1024;
     Store::open(directory.path(), &options).unwrap().close().unwrap();
     let reader = Store::open_reader(directory.path(), &options).unwrap();
+    let pollers = || threads().iter().filter(|name| *name == "cairn-tail-poll").count();
     let wait = |queue_id| reader.wait_message_async("t", queue_id, QueueOffset::new(0)).unwrap();
     let waits: Vec<_> = (0..100).map(wait).collect();
-    assert_eq!(threads_when(|count| count > 1), ["cairn-watch", "cairn-tail-poll"]);
+    wait_until(|| pollers() == 1);
     drop(waits);
-    assert_eq!(threads_when(|count| count == 1), ["cairn-watch"]);
+    wait_until(|| pollers() == 0);
     let waits: Vec<_> = (0..100).map(wait).collect();
-    assert_eq!(threads_when(|count| count > 1), ["cairn-watch", "cairn-tail-poll"]);
+    wait_until(|| pollers() == 1);
     reader.close();
     drop((waits, reader));
     let maps = std::fs::read_to_string("/proc/self/maps").unwrap();

@@ -1,13 +1,9 @@
 //! The log behind a handle of C.
 
-use std::ops::{Deref, Range};
-use std::time::Duration;
+use std::ops::Deref;
 
-use cairnlog_log::bindings::{FirstMessage, ReadInto};
 use cairnlog_log::runtime::error::read_only;
-use cairnlog_log::{
-    Log, MessageView, Metrics, PhysicalOffset, ReadOnlyLog, ReadableLog, Result, Scan,
-};
+use cairnlog_log::{Log, Metrics, ReadOnlyLog, ReadableLog, Result};
 
 pub(crate) enum StoreHandle {
     Store(Log),
@@ -44,33 +40,5 @@ impl StoreHandle {
             Self::Reader(reader) => reader.close(),
         }
         Ok(())
-    }
-}
-
-/// What a cursor reads. The engine can also follow a queue.
-pub(crate) enum AnyTail {
-    Topic(Scan),
-}
-
-impl AnyTail {
-    pub(crate) fn offset(&self) -> i64 {
-        let Self::Topic(scan) = self;
-        scan.offset().to_i64()
-    }
-
-    pub(crate) fn skipped(&self) -> &[Range<PhysicalOffset>] {
-        let Self::Topic(scan) = self;
-        scan.skipped()
-    }
-
-    pub(crate) fn refill(
-        &mut self,
-        messages: &mut Vec<MessageView>,
-        max: usize,
-        timeout: Duration,
-    ) -> Result<()> {
-        let Self::Topic(scan) = self;
-        let sink = ReadInto::Views { views: messages, max };
-        scan.read_ahead(FirstMessage::Wait(timeout), usize::MAX, sink).map(drop)
     }
 }

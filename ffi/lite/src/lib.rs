@@ -13,11 +13,11 @@ mod handle;
 
 pub use cairnlog_log::{Log as Store, *};
 
-/// The log's names for bindings, and the small library's own handles.
+/// The log's names for bindings, and the small library's own handle.
 pub mod bindings {
     pub use cairnlog_log::bindings::*;
 
-    pub(crate) use crate::handle::{AnyTail, StoreHandle};
+    pub(crate) use crate::handle::StoreHandle;
 }
 
 #[macro_use]

@@ -6,24 +6,26 @@
 //! store. If there is none, it begins one, which gives the same messages.
 //!
 //! A kept scan pins no log file. It ends when newer ones replace it, or when the store is closed.
-//! The name of a scan outlasts it, until Java closes the scan or the store.
+//! Only a scan with a name stays until Java closes it, because it holds that name.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use cairnlog::bindings::SavePosition;
-use cairnlog::{Error, PhysicalOffset, Result, Scan, Status};
+use cairnlog::{PhysicalOffset, Scan};
 use parking_lot::Mutex;
 
 /// The most scans that a store keeps. Those in a running call do not count.
 const MAX_SCANS: usize = 32;
+
+/// `None` once it is closed.
+pub(crate) type NamedScan = Arc<Mutex<Option<Scan>>>;
 
 /// The scans of one store.
 #[derive(Default)]
 pub(crate) struct KeptScans {
     /// Each with its encoded options. The most recent one is the last.
     scans: Mutex<VecDeque<(Vec<u8>, Scan)>>,
-    names: Mutex<Vec<(String, Arc<dyn SavePosition>)>>,
+    named: Mutex<Vec<(Vec<u8>, NamedScan)>>,
 }
 
 impl KeptScans {
@@ -48,18 +50,19 @@ impl KeptScans {
         drop(oldest);
     }
 
-    pub(crate) fn hold_name(&self, name: &str, held: &Arc<dyn SavePosition>) {
-        self.names.lock().push((name.to_owned(), Arc::clone(held)));
+    pub(crate) fn keep_named(&self, options: Vec<u8>, scan: Scan) {
+        self.named.lock().push((options, Arc::new(Mutex::new(Some(scan)))));
     }
 
-    pub(crate) fn held_name(&self, name: &str) -> Result<Arc<dyn SavePosition>> {
-        let names = self.names.lock();
-        let held = names.iter().find(|(its, _)| its == name).map(|(_, held)| Arc::clone(held));
-        held.ok_or_else(|| Error::new(Status::StoreClosed, "the scan was closed"))
+    /// The open scan with a name that has these options.
+    pub(crate) fn named(&self, options: &[u8]) -> Option<NamedScan> {
+        let named = self.named.lock();
+        named.iter().find(|(its, _)| its == options).map(|(_, scan)| Arc::clone(scan))
     }
 
-    pub(crate) fn release_name(&self, name: &str) {
-        let released: Vec<_> = self.names.lock().extract_if(.., |(its, _)| its == name).collect();
-        released.iter().for_each(|(_, held)| held.release());
+    /// Releases the name, after a call that is running.
+    pub(crate) fn close_named(&self, options: &[u8]) {
+        let closed: Vec<_> = self.named.lock().extract_if(.., |(its, _)| its == options).collect();
+        closed.iter().for_each(|(_, scan)| *scan.lock() = None);
     }
 }

@@ -248,11 +248,6 @@ const NATIVES: &[Entry] = &[
             upper: jboolean) -> jlong
     },
     native! {
-        store_wait_message(
-            store: StoreHandle, topic: jbyte[], queue_id: jint, offset: jlong,
-            limit_ms: jlong) -> jboolean
-    },
-    native! {
         store_wait_dispatched(store: StoreHandle, end: jlong, limit_ms: jlong) -> jboolean {
             store.writer()?.wait_dispatched(physical_offset(end)?, milliseconds(limit_ms))?
         }
@@ -280,36 +275,12 @@ const NATIVES: &[Entry] = &[
         }
     },
     native! {
-        store_wait_for_durable_scan(
-            store: StoreHandle, offset: jlong, limit_ms: jlong) -> jboolean
-        {
-            store.get()?.wait_for_durable_scan(physical_offset(offset)?, milliseconds(limit_ms))?
-        }
+        store_step_to_message(
+            store: StoreHandle, topic: jbyte[], queue_id: jint, offset: jlong, left_nanos: jlong,
+            state: jint) -> jlong
     },
-    native! {
-        store_wait_for_durable_scan_async(store: StoreHandle, offset: jlong) -> jlong {
-            let future = store.get()?.wait_for_durable_scan_async(physical_offset(offset)?)?;
-            Handle::give(Wait::for_position(future))
-        }
-    },
-    native! {
-        store_sync_for_tails(store: StoreHandle) { store.get()?.begin_sync_for_tails()?.wait()? }
-    },
-    native! {
-        store_sync_for_tails_async(store: StoreHandle) -> jlong {
-            Handle::give(Wait::for_sync(store.get()?.begin_sync_for_tails()?))
-        }
-    },
-    native! {
-        store_wait_for_tail_async(store: StoreHandle, offset: jlong) -> jlong {
-            let future = store.get()?.wait_for_tail_async(physical_offset(offset)?)?;
-            Handle::give(Wait::for_position(future))
-        }
-    },
-    native! {
-        store_wait_message_async(
-            store: StoreHandle, topic: jbyte[], queue_id: jint, offset: jlong) -> jlong
-    },
+    native! { wait_block(wait: WaitHandle, limit_ms: jlong) -> jboolean },
+    native! { wait_call_state(wait: WaitHandle) -> jint },
     native! { wait_poll(wait: WaitHandle, token: jlong) -> jlong },
     native! { wait_release(wait: WaitHandle) { wait.release() } },
     native! {
@@ -327,9 +298,9 @@ const NATIVES: &[Entry] = &[
     native! { store_scan_release(store: StoreHandle, request: jbyte[]) },
     native! {
         store_scan_records(
-            store: StoreHandle, request: jbyte[], from: jlong, window_bytes: jint,
-            scratch: ScratchAddress, capacity: jint, takes_large: jboolean, array: jbyte[]
-        ) -> jlong[]
+            store: StoreHandle, request: jbyte[], from: jlong, left_nanos: jlong, state: jint,
+            window_bytes: jint, scratch: ScratchAddress, capacity: jint, takes_large: jboolean,
+            array: jbyte[]) -> jlong[]
     },
     native! {
         store_scan_batch(
@@ -337,7 +308,8 @@ const NATIVES: &[Entry] = &[
     },
     native! {
         store_scan_unpacked(
-            store: StoreHandle, request: jbyte[], from: jlong, window_bytes: jint) -> jbyte[]
+            store: StoreHandle, request: jbyte[], from: jlong, left_nanos: jlong, state: jint,
+            window_bytes: jint) -> jbyte[]
     },
     native! { check_is_text(record: jbyte[]) },
     native! { unpack_record(record: jbyte[]) -> jbyte[] },
@@ -345,11 +317,9 @@ const NATIVES: &[Entry] = &[
     native! { tail_next(tail: TailHandle, window_bytes: jint) -> jbyte[] },
     hot_native! {
         tail_copy_records(
-            tail: TailHandle, window_bytes: jint, scratch: ScratchAddress, capacity: jint,
-            takes_large: jboolean)
+            tail: TailHandle, left_nanos: jlong, state: jint, window_bytes: jint,
+            scratch: ScratchAddress, capacity: jint, takes_large: jboolean)
     },
-    native! { tail_wait(tail: TailHandle, limit_ms: jlong) },
-    native! { tail_is_queue_lost(tail: TailHandle) -> jboolean },
     native! { tail_release(tail: TailHandle) { tail.release() } },
     native! { consumer_open(store: StoreHandle, request: jbyte[]) -> jlong },
     native! {

@@ -1,6 +1,6 @@
 //! The native methods that read by queue, by key and by message id.
 
-use cairnlog::bindings::{AnyTail, FirstMessage, ReadInto};
+use cairnlog::bindings::Source;
 use cairnlog::{
     Error, Filter, PhysicalOffset, QueueOffset, ReadRequest, Result, Status, TimeBoundary,
 };
@@ -12,12 +12,9 @@ use parking_lot::Mutex;
 use crate::boundary::Outcome;
 use crate::handle::{Handle, StoreHandle};
 use crate::reading::Given;
-use crate::records::{Tail, TailHandle};
-use crate::values::{limit, long_array, milliseconds, queue_offset, text, window};
+use crate::records::TailHandle;
+use crate::values::{limit, long_array, queue_offset, text, window};
 use crate::wire::Reader;
-
-/// The largest number of messages in a batch of a tail.
-const MAX_TAIL_MESSAGES: usize = 32;
 
 /// The value that Java reads as "there is none".
 const NO_INDEX: jlong = -1;
@@ -124,21 +121,6 @@ pub(crate) fn store_offset_at_time<'local>(
     Ok(found.map_or(NO_INDEX, QueueOffset::to_i64))
 }
 
-pub(crate) fn store_wait_message<'local>(
-    env: &mut Env<'local>,
-    _class: JClass<'local>,
-    store: StoreHandle,
-    topic: JByteArray<'local>,
-    queue_id: jint,
-    offset: jlong,
-    limit_ms: jlong,
-) -> Outcome<jboolean> {
-    let topic = text(env, &topic)?;
-    let offset = queue_offset(offset)?;
-    let limit = milliseconds(limit_ms);
-    Ok(store.get()?.wait_message(&topic, queue_id, offset, limit)?)
-}
-
 /// Throws an exception if a filter expression is wrong.
 pub(crate) fn check_filter<'local>(
     env: &mut Env<'local>,
@@ -164,56 +146,19 @@ pub(crate) fn tail_open<'local>(
     let filter = read_filter(&mut reader)?;
     reader.finish()?;
     let store = store.get()?;
-    let tail = match queue_id {
-        jint::MIN => store.follow(topic, PhysicalOffset::new(from.get()), filter)?,
-        queue_id => AnyTail::Queue(store.tail(topic, queue_id, from, filter)?),
+    let tail: Box<dyn Source> = match queue_id {
+        jint::MIN => Box::new(store.follow(topic, PhysicalOffset::new(from.get()), filter)?),
+        queue_id => Box::new(store.tail(topic, queue_id, from, filter)?),
     };
-    Ok(Handle::give(Mutex::new(Tail { following: tail, next: None })))
+    Ok(Handle::give(Mutex::new(tail)))
 }
 
+/// Reads the next messages of a tail as a batch.
 pub(crate) fn tail_next<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
     tail: TailHandle,
     window_bytes: jint,
 ) -> Outcome<JByteArray<'local>> {
-    let mut tail = tail.lock()?;
-    let mut messages: Vec<_> = tail.next_now()?.into_iter().collect();
-    if let AnyTail::Topic(scan) = &mut tail.following {
-        let mut further = Vec::new();
-        let sink = ReadInto::Views { views: &mut further, max: MAX_TAIL_MESSAGES - 1 };
-        scan.read_ahead(FirstMessage::AlreadyRead, window(window_bytes), sink)?;
-        messages.append(&mut further);
-    } else {
-        // After an error the position is the same, so the next call returns the error.
-        while (1..MAX_TAIL_MESSAGES).contains(&messages.len())
-            && let Ok(Some(message)) = tail.next_now()
-        {
-            messages.push(message);
-        }
-    }
-    Given::followed(messages, tail.offset()).give(env)
-}
-
-/// Waits until the tail has a message.
-pub(crate) fn tail_wait<'local>(
-    _env: &mut Env<'local>,
-    _class: JClass<'local>,
-    tail: TailHandle,
-    limit_ms: jlong,
-) -> Outcome<()> {
-    let mut tail = tail.lock()?;
-    if tail.next.is_none() {
-        tail.next = tail.following.next_within(milliseconds(limit_ms))?;
-    }
-    Ok(())
-}
-
-/// Whether the last read has failed because a writer must build the queue again.
-pub(crate) fn tail_is_queue_lost<'local>(
-    _env: &mut Env<'local>,
-    _class: JClass<'local>,
-    tail: TailHandle,
-) -> Outcome<bool> {
-    Ok(matches!(&tail.lock()?.following, AnyTail::Queue(tail) if tail.is_queue_lost()))
+    Given::further(&mut **tail.get()?.lock(), window(window_bytes))?.give(env)
 }

@@ -5,6 +5,7 @@
     reason = "a direct buffer over a file that a pin holds, and a call of JNI without its wrapper"
 )]
 
+use cairnlog::bindings::{Call, ReadInto, Source};
 use cairnlog::{
     Delivery, Error, MessageView, PhysicalOffset, QueueBatch, ReadOutcome, ReadableStore, Result,
     Status,
@@ -21,6 +22,9 @@ use crate::wire::Writer;
 
 /// The size of the batch's handle, with which its description begins.
 const HANDLE_BYTES: usize = 8;
+
+/// The most messages in a batch of a scan or a tail. Each one that a program keeps holds the batch.
+const MAX_FURTHER_MESSAGES: usize = 128;
 
 /// The value of an offset that a batch does not have.
 const NO_OFFSET: i64 = -1;
@@ -113,11 +117,13 @@ impl Given {
         }
     }
 
-    /// Messages that a tail returned, and the queue offset after the last one.
-    pub(crate) fn followed(messages: Vec<MessageView>, next_offset: i64) -> Self {
-        let outcome =
-            if messages.is_empty() { ReadOutcome::OffsetOverflowOne } else { ReadOutcome::Found };
-        Self { outcome: outcome.code(), next_offset, ..Self::looked_up(messages) }
+    /// The next messages of a scan or a tail, and its position after them. It stops before an
+    /// error, and skips no damage.
+    pub(crate) fn further(source: &mut dyn Source, window_bytes: usize) -> Result<Self> {
+        let mut messages = Vec::new();
+        let sink = ReadInto::Views { views: &mut messages, max: MAX_FURTHER_MESSAGES };
+        drop(source.step(&mut Call::further(), window_bytes, sink)?);
+        Ok(Self { next_offset: source.resume_at().cast_signed(), ..Self::looked_up(messages) })
     }
 
     /// Messages that a consumer received. Each has the topic to which it was first appended, the

@@ -7,23 +7,24 @@
 
 use std::ops::Range;
 
-use cairnlog::bindings::{AnyTail, BorrowedMessage, Filled, FirstMessage, Place, ReadInto};
+use cairnlog::bindings::{BorrowedMessage, Call, Place, ReadInto, Source, Step, Taken};
 use cairnlog::{Error, MessageView, RecordView, Result, Scan, Status};
 use jni::EnvUnowned;
 use jni::objects::JClass;
-use jni::sys::jint;
-use parking_lot::{Mutex, MutexGuard};
+use jni::sys::{jint, jlong};
+use parking_lot::Mutex;
 
 use crate::boundary;
 use crate::handle::{Handle, ScratchAddress};
 use crate::values::window;
+use crate::waits::{call_of, give_step};
 use crate::wire::Writer;
 
 pub(crate) const PREFIX_BYTES: usize = 16;
-/// In scratch memory, the records come after the offset at which to continue, their size, the
-/// room that the next record needs if it is the first and was not copied, the [`Stop`], and the
-/// two borders of the part that is in Java's array already.
-const HEAD_BYTES: usize = 28;
+/// In scratch memory, the records come after the offset at which to continue, the result of the
+/// step, their size, the room that the next record needs if it is the first and was not copied, and
+/// the two borders of the part that is in Java's array already.
+const HEAD_BYTES: usize = 32;
 /// A message has its body on the heap up to this size. A larger one stays in the log file.
 const MAX_COPIED_BODY_BYTES: usize = 512;
 /// To copy a smaller stretch twice costs less than a call of the virtual machine.
@@ -60,33 +61,6 @@ pub(crate) fn write_with_body(writer: &mut Writer, record: RecordView<'_>, place
 pub(crate) fn write_whole_record(writer: &mut Writer, message: &MessageView) {
     writer.count(PREFIX_BYTES + message.bytes().len());
     write_with_body(writer, message.record(), message.place());
-}
-
-/// Why a read has stopped. `io.cairnlog.RecordSource` has these numbers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stop {
-    /// The next read continues, also if this one has found no message.
-    AtLimit = 0,
-    /// There are no more messages at present.
-    AtEnd = 1,
-    /// There will never be another message.
-    Finished = 2,
-    /// Like `AtEnd`, but there can be more after a sync, for which Java must ask.
-    AwaitsSync = 3,
-}
-
-impl Stop {
-    pub(crate) fn of(scan: &Scan, filled: Filled) -> Self {
-        if !filled.is_at_end {
-            Self::AtLimit
-        } else if scan.is_finished() || scan.is_reverse() {
-            Self::Finished
-        } else if scan.awaits_sync() {
-            Self::AwaitsSync
-        } else {
-            Self::AtEnd
-        }
-    }
 }
 
 /// Scratch memory that gets whole records.
@@ -128,48 +102,39 @@ impl<'a> Filling<'a> {
         true
     }
 
-    /// Copies the next records of a scan. Also returns the message that it has read and not copied.
-    fn put_scanned(
+    /// Takes a step that copies the next records.
+    fn put_next(
         &mut self,
-        scan: &mut Scan,
+        source: &mut dyn Source,
+        call: &mut Call,
         window_bytes: usize,
-    ) -> Result<(Stop, Option<MessageView>)> {
-        let first = if self.used == 0 {
-            FirstMessage::SearchWithoutSync
-        } else {
-            FirstMessage::AlreadyRead
-        };
-        let mut refused = None;
+    ) -> Result<Step> {
         let mut copy = |message: BorrowedMessage<'_>| {
-            let is_copied = self.put(message.record(), message.place());
-            if !is_copied {
-                refused = Some(message.to_view());
-            }
-            is_copied
+            if self.put(message.record(), message.place()) { Taken::Yes } else { Taken::No }
         };
-        let filled = scan.read_ahead(first, window_bytes, ReadInto::Function(&mut copy))?;
-        Ok((Stop::of(scan, filled), refused))
+        source.step(call, window_bytes, ReadInto::Function(&mut copy))
     }
 
-    /// Like [`Self::put_scanned`], but copies many records at once where the scan allows that.
+    /// Like [`Self::put_next`], but copies many records at once where the scan allows that.
     pub(crate) fn put_in_stretches(
         &mut self,
         scan: &mut Scan,
+        call: &mut Call,
         window_bytes: usize,
         copy_to_array: CopyToArray<'_>,
-    ) -> Result<(Stop, Option<MessageView>)> {
+    ) -> Result<Step> {
         if !scan.has_stretches() {
-            return self.put_scanned(scan, window_bytes);
+            return self.put_next(scan, call, window_bytes);
         }
-        let (stop, refused) = self.put_scanned(scan, 1)?;
-        if stop != Stop::AtLimit || refused.is_some() || self.used == 0 {
-            return Ok((stop, refused));
+        let step = self.put_next(scan, call, 1)?;
+        if matches!(step, Step::Read { is_at_end: false })
+            && self.used > 0
+            && self.put_stretch(scan, window_bytes, copy_to_array)
+            && self.used < window_bytes
+        {
+            drop(self.put_next(scan, &mut Call::further(), window_bytes - self.used)?);
         }
-        let is_interrupted = self.put_stretch(scan, window_bytes, copy_to_array);
-        if is_interrupted && self.used < window_bytes {
-            return self.put_scanned(scan, window_bytes - self.used);
-        }
-        Ok((Stop::AtLimit, None))
+        Ok(step)
     }
 
     /// Returns whether the stretch was interrupted.
@@ -198,78 +163,28 @@ impl<'a> Filling<'a> {
         stretch.is_interrupted
     }
 
-    pub(crate) fn finish(self, next_offset: i64, stop: Stop) {
+    /// `step` is from [`give_step`].
+    pub(crate) fn finish(self, next_offset: u64, step: jlong) {
         let size = |bytes| i32::try_from(bytes).unwrap_or(i32::MAX).to_le_bytes();
         self.head[..8].copy_from_slice(&next_offset.to_le_bytes());
-        self.head[8..12].copy_from_slice(&size(self.used));
-        self.head[12..16].copy_from_slice(&size(self.needed));
-        self.head[16..20].copy_from_slice(&(stop as i32).to_le_bytes());
-        self.head[20..24].copy_from_slice(&size(self.direct.start));
-        self.head[24..].copy_from_slice(&size(self.direct.end));
+        self.head[8..16].copy_from_slice(&step.to_le_bytes());
+        self.head[16..20].copy_from_slice(&size(self.used));
+        self.head[20..24].copy_from_slice(&size(self.needed));
+        self.head[24..28].copy_from_slice(&size(self.direct.start));
+        self.head[28..].copy_from_slice(&size(self.direct.end));
     }
 }
 
-/// A reader that follows a queue or a topic.
-pub(crate) struct Tail {
-    pub(crate) following: AnyTail,
-    /// A message that was read, and that Java has not got yet.
-    pub(crate) next: Option<MessageView>,
-}
+/// The tail of a queue or a topic. One thread at a time uses it.
+pub(crate) type TailHandle = Handle<Mutex<Box<dyn Source>>>;
 
-/// One thread at a time uses it.
-pub(crate) type TailHandle = Handle<Mutex<Tail>>;
-
-impl TailHandle {
-    pub(crate) fn lock(&self) -> Result<MutexGuard<'_, Tail>> {
-        Ok(self.get()?.lock())
-    }
-}
-
-impl Tail {
-    pub(crate) fn offset(&self) -> i64 {
-        match (&self.next, &self.following) {
-            (Some(next), AnyTail::Queue(tail)) => tail.offset_of(next).to_i64(),
-            (Some(next), AnyTail::Topic(_)) => next.physical_offset().to_i64(),
-            (None, following) => following.offset(),
-        }
-    }
-
-    pub(crate) fn next_now(&mut self) -> Result<Option<MessageView>> {
-        self.next.take().map_or_else(|| self.following.next_now(), |next| Ok(Some(next)))
-    }
-
-    /// Copies the next records, and keeps the first message that does not fit.
-    fn copy(&mut self, filling: &mut Filling<'_>, window_bytes: usize) -> Result<Stop> {
-        loop {
-            if let Some(next) = &self.next
-                && (filling.used >= window_bytes || !filling.put(next.record(), next.place()))
-            {
-                return Ok(Stop::AtLimit);
-            }
-            self.next = None;
-            if let AnyTail::Topic(scan) = &mut self.following {
-                let (stop, refused) = filling.put_scanned(scan, window_bytes)?;
-                self.next = refused;
-                return Ok(stop);
-            }
-            match self.following.next_now() {
-                Ok(None) if matches!(&self.following, AnyTail::Queue(it) if it.awaits_sync()) => {
-                    return Ok(Stop::AwaitsSync);
-                }
-                Ok(None) => return Ok(Stop::AtEnd),
-                Ok(next) => self.next = next,
-                Err(error) if filling.used == 0 => return Err(error),
-                // After an error the position is the same, so the next call returns the error.
-                Err(_) => return Ok(Stop::AtLimit),
-            }
-        }
-    }
-}
-
+#[expect(clippy::too_many_arguments, reason = "a call of Java passes them one by one")]
 pub(crate) fn tail_copy_records<'local>(
     env: EnvUnowned<'local>,
     _class: JClass<'local>,
     tail: TailHandle,
+    left_nanos: jlong,
+    state: jint,
     window_bytes: jint,
     mut scratch: ScratchAddress,
     capacity: jint,
@@ -277,9 +192,10 @@ pub(crate) fn tail_copy_records<'local>(
 ) {
     boundary::without_env(env, || {
         let mut filling = Filling::new(scratch.bytes(capacity)?, takes_large)?;
-        let mut tail = tail.lock()?;
-        let stop = tail.copy(&mut filling, window(window_bytes))?;
-        filling.finish(tail.offset(), stop);
+        let mut tail = tail.get()?.lock();
+        let mut call = call_of(left_nanos, state);
+        let step = filling.put_next(&mut **tail, &mut call, window(window_bytes))?;
+        filling.finish(tail.resume_at(), give_step(step, call));
         Ok(())
     });
 }

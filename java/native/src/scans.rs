@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use cairnlog::bindings::{BorrowedMessage, CopiedRecord, FirstMessage, ReadInto};
+use cairnlog::bindings::{BorrowedMessage, CopiedRecord, ReadInto, Source, Step, Taken};
 use cairnlog::{
     Error, MessageView, OnDamage, PhysicalOffset, ReadableStore, Result, Scan, ScanOptions, Status,
 };
@@ -13,15 +13,13 @@ use jni::sys::{jint, jlong};
 
 use crate::boundary::Outcome;
 use crate::handle::{ScratchAddress, StoreHandle};
-use crate::kept_scans::KeptScans;
 use crate::queues::read_filter;
 use crate::reading::Given;
-use crate::records::{Filling, Stop, write_with_body};
+use crate::records::{Filling, write_with_body};
 use crate::values::{long_array, physical_offset, set_bytes, window};
+use crate::waits::{call_of, give_step};
 use crate::wire::{Reader, Writer};
 
-/// The most messages of a batch.
-const MAX_BATCH_MESSAGES: usize = 256;
 /// The largest window of a call that unpacks.
 const UNPACKED_BYTES: usize = 64 << 10;
 
@@ -48,17 +46,22 @@ fn read_options(bytes: &[u8]) -> Result<ScanOptions<'_>> {
     reader.finish().map(|()| options)
 }
 
-/// Begins a scan in place of one that was at this offset.
+fn was_closed() -> Error {
+    Error::new(Status::StoreClosed, "the scan was closed")
+}
+
+/// Begins a scan in place of one that was at this offset, and that is `named` if it has a name.
 fn reopen(
     store: &ReadableStore,
-    kept: &KeptScans,
     request: &[u8],
     from: PhysicalOffset,
+    named: Option<&Scan>,
 ) -> Result<Scan> {
-    let mut options = read_options(request)?.from_offset(from);
-    if let Some(name) = options.name {
-        options = options.continuing(kept.held_name(name)?, from);
-    }
+    let options = match (read_options(request)?, named) {
+        (options, Some(named)) => options.continuing(named, from),
+        (ScanOptions { name: Some(_), .. }, None) => return Err(was_closed()),
+        (options, None) => options.from_offset(from),
+    };
     let scan = store.scan_with(&options)?;
     // Only for a new scan, 0 means the oldest message. This call fails if messages were removed.
     if scan.offset() != from && !scan.is_reverse() {
@@ -69,10 +72,24 @@ fn reopen(
 
 /// What one call has done with a scan.
 struct Progress {
-    next_offset: i64,
-    stop: Stop,
+    next_offset: u64,
+    step: Step,
     /// The two borders of each range that it has skipped.
     skipped: Vec<i64>,
+}
+
+type Read<'a> = &'a mut dyn FnMut(&mut Scan) -> Result<Step>;
+
+impl Progress {
+    fn of(scan: &mut Scan, read: Read<'_>) -> Result<Self> {
+        let skipped_before = scan.skipped().len();
+        let step = read(scan);
+        let borders = |range: &Range<PhysicalOffset>| [range.start.to_i64(), range.end.to_i64()];
+        let skipped: Vec<_> = scan.skipped()[skipped_before..].iter().flat_map(borders).collect();
+        // Java must learn of the skipped ranges first. The next call meets the error again.
+        let step = step.or_else(|it| if skipped.is_empty() { Err(it) } else { Ok(Step::Pause) })?;
+        Ok(Self { next_offset: scan.offset().get(), step, skipped })
+    }
 }
 
 /// Lets `read` continue the scan that is at an offset.
@@ -81,31 +98,30 @@ fn continue_scan(
     store: &StoreHandle,
     request: &JByteArray<'_>,
     from: jlong,
-    read: &mut dyn FnMut(&mut Scan) -> Result<Stop>,
+    read: Read<'_>,
 ) -> Outcome<Progress> {
     let request = env.convert_byte_array(request)?;
     let from = physical_offset(from)?;
     let store = store.get()?;
+    if let Some(named) = store.scans.named(&request) {
+        let mut named = named.lock();
+        let scan = named.as_mut().ok_or_else(was_closed)?;
+        if scan.offset() != from {
+            *scan = reopen(store, &request, from, Some(scan))?;
+        }
+        let progress = Progress::of(scan, read);
+        let _ = scan.unpin();
+        return Ok(progress?);
+    }
     let mut scan = match store.scans.take(&request, from) {
         Some(kept) => kept,
-        None => reopen(store, &store.scans, &request, from)?,
+        None => reopen(store, &request, from, None)?,
     };
-    let skipped_before = scan.skipped().len();
-    let read = read(&mut scan);
-    let borders = |range: &Range<PhysicalOffset>| [range.start.to_i64(), range.end.to_i64()];
-    let skipped: Vec<_> = scan.skipped()[skipped_before..].iter().flat_map(borders).collect();
-    let next_offset = scan.offset().to_i64();
-    let stop = match read {
-        Ok(Stop::Finished) => Stop::Finished,
-        Ok(stop) => {
-            store.scans.keep(request, scan);
-            stop
-        }
-        Err(error) if skipped.is_empty() => return Err(error.into()),
-        // Java must learn of the skipped ranges first. The next call meets the error again.
-        Err(_) => Stop::AtLimit,
-    };
-    Ok(Progress { next_offset, stop, skipped })
+    let progress = Progress::of(&mut scan, read)?;
+    if !matches!(progress.step, Step::End) {
+        store.scans.keep(request, scan);
+    }
+    Ok(progress)
 }
 
 /// Returns the physical offset at which a scan begins.
@@ -119,11 +135,11 @@ pub(crate) fn store_scan_start<'local>(
     let store = store.get()?;
     let options = read_options(&request)?;
     let scan = store.scan_with(&options)?;
-    if let Some((name, held)) = options.name.zip(scan.held_name()) {
-        store.scans.hold_name(name, held);
-    }
     let offset = scan.offset().to_i64();
-    store.scans.keep(request, scan);
+    match options.name {
+        Some(_) => store.scans.keep_named(request, scan),
+        None => store.scans.keep(request, scan),
+    }
     Ok(offset)
 }
 
@@ -135,9 +151,9 @@ pub(crate) fn store_scan_commit<'local>(
     request: JByteArray<'local>,
     offset: jlong,
 ) -> Outcome<()> {
-    let request = env.convert_byte_array(&request)?;
-    let name = read_options(&request)?.name.ok_or_else(Scan::refusal_to_commit)?;
-    Ok(store.get()?.scans.held_name(name)?.commit(physical_offset(offset)?)?)
+    let named = store.get()?.scans.named(&env.convert_byte_array(&request)?);
+    let named = named.ok_or_else(was_closed)?;
+    Ok(named.lock().as_ref().ok_or_else(was_closed)?.commit_at(physical_offset(offset)?)?)
 }
 
 /// Releases the name of a scan.
@@ -147,10 +163,7 @@ pub(crate) fn store_scan_release<'local>(
     store: StoreHandle,
     request: JByteArray<'local>,
 ) -> Outcome<()> {
-    let request = env.convert_byte_array(&request)?;
-    if let Some(name) = read_options(&request)?.name {
-        store.get()?.scans.release_name(name);
-    }
+    store.get()?.scans.close_named(&env.convert_byte_array(&request)?);
     Ok(())
 }
 
@@ -166,6 +179,8 @@ pub(crate) fn store_scan_records<'local>(
     store: StoreHandle,
     request: JByteArray<'local>,
     from: jlong,
+    left_nanos: jlong,
+    state: jint,
     window_bytes: jint,
     mut scratch: ScratchAddress,
     capacity: jint,
@@ -175,22 +190,17 @@ pub(crate) fn store_scan_records<'local>(
     let mut filling = Filling::new(scratch.bytes(capacity)?, takes_large)?;
     let mut copy_to_array =
         |index, bytes: &[u8]| !array.is_null() && set_bytes(env, &array, index, bytes).is_ok();
-    let progress = continue_scan(env, &store, &request, from, &mut |scan| {
-        let (stop, refused) =
-            filling.put_in_stretches(scan, window(window_bytes), &mut copy_to_array)?;
-        if let Some(refused) = refused {
-            scan.put_back(&refused);
-        }
-        Ok(stop)
-    })?;
-    filling.finish(progress.next_offset, progress.stop);
-    if progress.skipped.is_empty() {
-        return Ok(JLongArray::null());
-    }
-    long_array(env, &progress.skipped)
+    let mut call = call_of(left_nanos, state);
+    let Progress { next_offset, step, skipped } =
+        continue_scan(env, &store, &request, from, &mut |scan| {
+            filling.put_in_stretches(scan, &mut call, window(window_bytes), &mut copy_to_array)
+        })?;
+    let skipped = if skipped.is_empty() { JLongArray::null() } else { long_array(env, &skipped)? };
+    filling.finish(next_offset, give_step(step, call));
+    Ok(skipped)
 }
 
-/// Reads the next messages as a batch. It stops before an error, and skips no damage.
+/// Reads the next messages of a scan as a batch.
 pub(crate) fn store_scan_batch<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
@@ -199,44 +209,45 @@ pub(crate) fn store_scan_batch<'local>(
     from: jlong,
     window_bytes: jint,
 ) -> Outcome<JByteArray<'local>> {
-    let mut messages = Vec::new();
-    let progress = continue_scan(env, &store, &request, from, &mut |scan| {
-        let sink = ReadInto::Views { views: &mut messages, max: MAX_BATCH_MESSAGES };
-        let filled = scan.read_ahead(FirstMessage::AlreadyRead, window(window_bytes), sink)?;
-        Ok(Stop::of(scan, filled))
+    let mut batch = Given::looked_up(Vec::new());
+    continue_scan(env, &store, &request, from, &mut |scan| {
+        batch = Given::further(scan, window(window_bytes))?;
+        Ok(Step::Pause)
     })?;
-    Given::followed(messages, progress.next_offset).give(env)
+    batch.give(env)
 }
 
 /// Returns the next records of a scan that names `unpack`. It takes all messages that share a
 /// physical offset, because a new scan cannot begin between them.
 ///
 /// After the records come the two borders of each range that it has skipped before them, the offset
-/// at which to continue, the [`Stop`], and the size of the records.
+/// at which to continue, the result of the step, and the size of the records.
+#[expect(clippy::too_many_arguments, reason = "a call of Java passes them one by one")]
 pub(crate) fn store_scan_unpacked<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
     store: StoreHandle,
     request: JByteArray<'local>,
     from: jlong,
+    left_nanos: jlong,
+    state: jint,
     window_bytes: jint,
 ) -> Outcome<JByteArray<'local>> {
+    let mut call = call_of(left_nanos, state);
     let window_bytes = window(window_bytes).min(UNPACKED_BYTES);
     let mut writer = Writer::with_capacity(2 * window_bytes);
     let progress = continue_scan(env, &store, &request, from, &mut |scan| {
         let mut copy = |message: BorrowedMessage<'_>| {
             write_with_body(&mut writer, message.record(), message.place());
-            true
+            Taken::Yes
         };
-        let filled =
-            scan.read_ahead(FirstMessage::Search, window_bytes, ReadInto::Function(&mut copy))?;
-        Ok(Stop::of(scan, filled))
+        scan.step(&mut call, window_bytes, ReadInto::Function(&mut copy))
     })?;
     let size = writer.as_slice().len();
     for border in progress.skipped {
         writer.i64(border);
     }
-    writer.i64(progress.next_offset).i32(progress.stop as i32).count(size);
+    writer.u64(progress.next_offset).i64(give_step(progress.step, call)).count(size);
     Ok(env.byte_array_from_slice(writer.as_slice())?)
 }
 

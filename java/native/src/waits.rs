@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::{Duration, Instant};
 
+use cairnlog::bindings::{self, Call, Step};
 use cairnlog::{Pending, Result, WaitFuture};
 use jni::Env;
 use jni::objects::{JByteArray, JClass};
@@ -17,7 +18,7 @@ use parking_lot::Mutex;
 use crate::boundary::Outcome;
 use crate::completion::wake;
 use crate::handle::{Handle, StoreHandle};
-use crate::values::{queue_offset, text};
+use crate::values::{milliseconds, queue_offset, text};
 
 /// When Java looks again if nothing can wake it, as in a fenced store or during a failover.
 const RECHECK: Duration = Duration::from_millis(100);
@@ -25,9 +26,15 @@ const RECHECK: Duration = Duration::from_millis(100);
 /// Polls a future, also after it was ready. The output is false if it can never succeed.
 type Polling = dyn FnMut(&mut Context<'_>) -> Poll<Result<bool>> + Send;
 
+enum Awaited {
+    Future(Box<Polling>),
+    /// A platform thread can also block on this.
+    BetweenSteps(bindings::Wait, Call),
+}
+
 /// A future of the engine.
 pub(crate) struct Wait {
-    poll: Mutex<Box<Polling>>,
+    awaited: Mutex<Awaited>,
     /// When Java must look again, although the future is not ready.
     due: Option<Instant>,
 }
@@ -42,7 +49,7 @@ impl Wait {
     ) -> Self {
         let poll =
             move |context: &mut Context<'_>| Pin::new(&mut future).poll(context).map(outcome);
-        Self { poll: Mutex::new(Box::new(poll)), due }
+        Self { awaited: Mutex::new(Awaited::Future(Box::new(poll))), due }
     }
 
     /// Waits until a position of the store has moved far enough.
@@ -80,7 +87,12 @@ pub(crate) fn wait_poll<'local>(
 ) -> Outcome<jlong> {
     let wait = wait.get()?;
     let waker = Waker::from(Arc::new(Token(token.cast_unsigned())));
-    let sleep = match wait.poll.lock()(&mut Context::from_waker(&waker))? {
+    let context = &mut Context::from_waker(&waker);
+    let polled = match &mut *wait.awaited.lock() {
+        Awaited::Future(poll) => poll(context)?,
+        Awaited::BetweenSteps(wait, _) => Pin::new(wait).poll(context)?.map(|()| true),
+    };
+    let sleep = match polled {
         Poll::Ready(true) => Duration::ZERO,
         Poll::Ready(false) => RECHECK,
         Poll::Pending => {
@@ -90,15 +102,60 @@ pub(crate) fn wait_poll<'local>(
     Ok(jlong::try_from(sleep.as_nanos()).unwrap_or(jlong::MAX))
 }
 
-pub(crate) fn store_wait_message_async<'local>(
+/// Blocks for at most a slice of the wait between two steps. Returns whether it is over.
+pub(crate) fn wait_block<'local>(
+    _env: &mut Env<'local>,
+    _class: JClass<'local>,
+    wait: WaitHandle,
+    limit_ms: jlong,
+) -> Outcome<bool> {
+    let Awaited::BetweenSteps(wait, _) = &mut *wait.get()?.awaited.lock() else { return Ok(true) };
+    Ok(wait.block_for(milliseconds(limit_ms))?)
+}
+
+/// The state with which the call continues after the wait between two steps. It is negative if the
+/// wait must not end early.
+pub(crate) fn wait_call_state<'local>(
+    _env: &mut Env<'local>,
+    _class: JClass<'local>,
+    wait: WaitHandle,
+) -> Outcome<jint> {
+    let Awaited::BetweenSteps(wait, call) = &*wait.get()?.awaited.lock() else { return Ok(0) };
+    Ok(jint::from(call.state()) * if wait.is_optional() { 1 } else { -1 })
+}
+
+/// The call that `io.cairnlog.Steps` keeps as numbers. A negative time asks for further messages.
+pub(crate) fn call_of(left_nanos: jlong, state: jint) -> Call {
+    let resume = |left| Call::resume(Duration::from_nanos(left), u8::try_from(state).unwrap_or(0));
+    u64::try_from(left_nanos).map_or_else(|_| Call::further(), resume)
+}
+
+/// The result of a step as `io.cairnlog.Steps` has it: a small number, or the handle of a wait.
+pub(crate) fn give_step(step: Step, call: Call) -> jlong {
+    match step {
+        Step::Read { .. } => 0,
+        Step::Pause => 1,
+        Step::TimedOut => 2,
+        Step::End => 3,
+        Step::Wait(wait) => {
+            Handle::give(Wait { awaited: Mutex::new(Awaited::BetweenSteps(wait, call)), due: None })
+        }
+    }
+}
+
+#[expect(clippy::too_many_arguments, reason = "a call of Java passes them one by one")]
+pub(crate) fn store_step_to_message<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
     store: StoreHandle,
     topic: JByteArray<'local>,
     queue_id: jint,
     offset: jlong,
+    left_nanos: jlong,
+    state: jint,
 ) -> Outcome<jlong> {
     let topic = text(env, &topic)?;
-    let future = store.get()?.wait_message_async(&topic, queue_id, queue_offset(offset)?)?;
-    Ok(Handle::give(Wait::for_position(future)))
+    let mut call = call_of(left_nanos, state);
+    let step = store.get()?.step_to_message(&mut call, &topic, queue_id, queue_offset(offset)?)?;
+    Ok(give_step(step, call))
 }

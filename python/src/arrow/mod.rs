@@ -7,8 +7,8 @@ mod columns;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cairnlog::bindings::{BorrowedMessage, FirstMessage, ReadInto};
-use cairnlog::{Error, PROPERTY_TAGS, RecordView, Result, Scan, Status};
+use cairnlog::bindings::{BorrowedMessage, Call, ReadInto, Source, Taken};
+use cairnlog::{PROPERTY_TAGS, RecordView, Result, Scan};
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
 use smallvec::SmallVec;
@@ -28,8 +28,8 @@ pub(crate) fn stream_of(
     scan: Scan,
     skipped: Skipped,
 ) -> PyResult<Bound<'_, PyCapsule>> {
-    let messages =
-        Messages { store, scan, skipped, hosts: Default::default(), table: Table::default() };
+    let (hosts, table) = Default::default();
+    let messages = Messages { _store: store, scan, skipped, hosts, table, has_ended: false };
     PyCapsule::new_with_value(py, ArrowArrayStream::new(Box::new(messages)), c"arrow_array_stream")
 }
 
@@ -121,12 +121,15 @@ impl Table {
 }
 
 struct Messages {
-    store: StoreHandle,
+    /// Keeps the store open, unless the program closes it.
+    _store: StoreHandle,
     scan: Scan,
     skipped: Skipped,
     hosts: [LastHost; 2],
     /// The empty columns for the next batch.
     table: Table,
+    /// A scan would continue after its end, but a table does not.
+    has_ended: bool,
 }
 
 impl Batches for Messages {
@@ -137,31 +140,23 @@ impl Batches for Messages {
     fn next(&mut self) -> Result<Option<Array>> {
         let mut table = std::mem::take(&mut self.table);
         let mut size = Ok(0);
-        while size.as_ref().is_ok_and(|bytes| *bytes < BATCH_BYTES) {
+        while !self.has_ended && size.as_ref().is_ok_and(|bytes| *bytes < BATCH_BYTES) {
             let mut add = |message: BorrowedMessage<'_>| {
                 let before = size.as_ref().copied().unwrap_or_default();
                 size = table.push(message.record(), &mut self.hosts).map(|bytes| before + bytes);
-                size.as_ref().is_ok_and(|bytes| *bytes < BATCH_BYTES)
+                let has_room = size.as_ref().is_ok_and(|bytes| *bytes < BATCH_BYTES);
+                if has_room { Taken::Yes } else { Taken::AsLast }
             };
-            let first = FirstMessage::Wait(Duration::ZERO);
             let known = self.scan.skipped().len();
-            let read = self.scan.read_ahead(first, usize::MAX, ReadInto::Function(&mut add));
+            let has_read = Call::new(Duration::ZERO)
+                .run(|call| self.scan.step(call, usize::MAX, ReadInto::Function(&mut add)));
             self.skipped.add(&self.scan, known);
-            if read?.count == 0 {
-                break;
-            }
+            self.has_ended = !has_read?;
         }
         let size = size?;
         if size >= BATCH_BYTES {
             self.table = table.next_batch();
         }
-        if size > 0 {
-            return Ok(Some(table.finish()));
-        }
-        // The scan of a writer just ends when it is closed.
-        if self.store.is_closed() {
-            return Err(Error::new(Status::StoreClosed, "the store was closed"));
-        }
-        Ok(None)
+        Ok((size > 0).then(|| table.finish()))
     }
 }

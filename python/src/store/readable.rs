@@ -2,24 +2,24 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
-use cairnlog::bindings::TailRules;
 use cairnlog::{DelayQuery, PhysicalOffset, QueueOffset, ReadRequest, ScanOptions};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 
 use super::ReadableStore;
 use crate::batch::Batch;
-use crate::blocking::{self, Limit};
+use crate::blocking;
 use crate::delays::DelayedMessages;
 use crate::errors::OrRaise;
 use crate::read::{self, FilterArgument, QueueRange};
-use crate::scan::{Kind, Scan, on_damage_of};
+use crate::scan::{Scan, on_damage_of};
 use crate::scan_request::ScanRequest;
+use crate::steps::{self, Call};
 use crate::tail::Tail;
 use crate::time::{self, Moment, Timeout};
 use crate::view::MessageView;
-use crate::wait::Wait;
 
 #[pymethods(crate = "crate::argument")]
 impl ReadableStore {
@@ -128,8 +128,13 @@ impl ReadableStore {
             key: key.map(str::to_owned),
             is_tail: false,
         };
-        let kind = if durable || name.is_some() { Kind::DurableScan } else { Kind::Scan };
-        Scan::begin(slf, request, name, kind)
+        Scan::begin(slf, request, name, Some(Duration::ZERO))
+    }
+
+    /// Whether a scan has saved a position under this name.
+    fn _has_name(&self, py: Python<'_>, name: &str) -> PyResult<bool> {
+        let followers = blocking::run(py, || self.opened.followers()).or_raise(py)?;
+        Ok(followers.iter().any(|follower| follower.name == name))
     }
 
     /// Returns an iterator over the log that waits at its end for new messages.
@@ -139,13 +144,13 @@ impl ReadableStore {
     ///   topic: only messages of this topic, from all its queues; default None: all topics
     ///   filter: a Filter, or text with tags, such as "new || urgent"; default None: all messages
     ///   timeout: stop after this time without a message, as seconds, a timedelta or text such as
-    ///     "30s"; default None:   never
+    ///     "30s"; default None: never
     ///
     /// Like `tail`, it returns only durable messages, and raises OffsetError if messages
     /// that it has not returned are gone. Without queues, each removed message counts as one of
     /// these. It ends with ClosedError if the store is closed.
     #[pyo3(signature = (from_offset=None, *, topic=None, filter=None, timeout=None))]
-    fn tail_log(
+    fn follow(
         slf: &Bound<'_, Self>,
         from_offset: Option<u64>,
         topic: Option<&str>,
@@ -156,7 +161,7 @@ impl ReadableStore {
         store.check_open(slf.py())?;
         let timeout = time::limit(timeout);
         let Some(from) = from_offset else {
-            let what = "tail_log needs a from_offset: 0 for the oldest message, or max_offset for \
+            let what = "follow needs a from_offset: 0 for the oldest message, or max_offset for \
                         new messages only";
             return Err(crate::errors::invalid_argument(slf.py(), what.to_owned()));
         };
@@ -169,7 +174,19 @@ impl ReadableStore {
             key: None,
             is_tail: true,
         };
-        Scan::begin(slf, request, None, Kind::Tail(timeout))
+        Scan::begin(slf, request, None, timeout)
+    }
+
+    /// Another name of `follow`.
+    #[pyo3(signature = (from_offset=None, *, topic=None, filter=None, timeout=None))]
+    fn tail_log(
+        slf: &Bound<'_, Self>,
+        from_offset: Option<u64>,
+        topic: Option<&str>,
+        filter: Option<FilterArgument<'_>>,
+        timeout: Option<Timeout>,
+    ) -> PyResult<Scan> {
+        Self::follow(slf, from_offset, topic, filter, timeout)
     }
 
     /// Reads messages of one queue.
@@ -206,14 +223,13 @@ impl ReadableStore {
 
     /// Returns an iterator over a topic or one of its queues. It waits at the end for new messages.
     /// New messages of several queues can come in another order than that of the log, which
-    /// `tail_log` keeps.
+    /// `follow` keeps.
     ///
     /// In a `Store` on a directory, it returns only durable messages, unless `read_uncommitted` is
     /// set. It asks for their sync and waits for it, also with a timeout of 0.
     ///
-    /// It raises OffsetError if messages that it has not returned are gone, unless
-    /// `strict_tail` is off. If the queue ends before `offset`, as in a restored backup, it begins
-    /// at the end, and the store logs a warning.
+    /// Unless `strict_tail` is off, it raises OffsetError if messages that it has not returned are
+    /// gone, or if the queue ends before `offset`, as in a restored backup.
     ///
     ///   queue_id: the queue, which need not exist yet; default None: all queues of the topic, also
     ///       those that it gets later
@@ -221,7 +237,7 @@ impl ReadableStore {
     ///       several queues, an offset needs a queue_id
     ///   filter: a Filter, or text with tags, such as "new || urgent"; default None: all messages
     ///   timeout: stop after this time without a message, as seconds, a timedelta or text such as
-    ///     "30s"; default None:   never
+    ///     "30s"; default None: never
     ///
     /// It ends with ClosedError if the store is closed.
     #[pyo3(signature = (topic, queue_id=None, offset=0, *, filter=None, timeout=None))]
@@ -236,15 +252,22 @@ impl ReadableStore {
         let filter = read::filter(slf.py(), filter)?;
         let timeout = time::limit(timeout);
         let from = read::queue_offset(slf.py(), offset)?;
-        Tail::open(slf, topic, queue_id, from, filter, timeout, slf.get().opened.tail_rules())
+        let opened = &slf.get().opened;
+        let tail = blocking::run(slf.py(), || match queue_id {
+            Some(queue_id) => opened.tail(topic, queue_id, from, filter.clone()).map(Into::into),
+            None => opened.tail_of_topic(topic, from, &filter),
+        });
+        Ok(Tail::new(slf, tail.or_raise(slf.py())?, (topic, queue_id), filter, timeout))
     }
 
     /// Like `tail`, for the store's own use. It skips what retention has deleted, and asks for no
     /// sync.
     fn _own_tail(slf: &Bound<'_, Self>, topic: &str, queue_id: i32, offset: u64) -> PyResult<Tail> {
         let from = read::queue_offset(slf.py(), offset)?;
-        let filter = cairnlog::Filter::all();
-        Tail::open(slf, topic, Some(queue_id), from, filter, None, TailRules::of_store())
+        let opened = &slf.get().opened;
+        let tail = blocking::run(slf.py(), || opened.own_tail(topic, queue_id, from));
+        let tail = tail.or_raise(slf.py())?.into();
+        Ok(Tail::new(slf, tail, (topic, Some(queue_id)), cairnlog::Filter::all(), None))
     }
 
     /// Returns the queue offsets that a queue holds, or None if it never had a message.
@@ -360,26 +383,28 @@ impl ReadableStore {
         offset: u64,
         timeout: Option<Timeout>,
     ) -> PyResult<bool> {
-        let limit = Limit::after(time::limit(timeout));
         let offset = read::queue_offset(py, offset)?;
-        // A writer can still build a lost queue, so only the last slice reports it.
-        let mut lost = None;
-        let is_there = blocking::wait_for(py, limit, |slice| {
-            lost = None;
-            match self.opened.wait_message(topic, queue_id, offset, slice) {
-                Err(error) if error.is_of_lost_queue() => lost = Some(error),
-                outcome => return outcome,
-            }
-            Ok(false)
-        })?;
-        lost.map_or(Ok(is_there), Err).or_raise(py)
+        let mut step = |call: &mut _| {
+            blocking::run(py, || self.opened.step_to_message(call, topic, queue_id, offset))
+                .or_raise(py)
+        };
+        steps::run(py, time::limit(timeout), &mut step, &|| self.check_open(py))
     }
 
-    /// Returns a wait for what `wait_message` waits for.
-    fn _message(&self, py: Python<'_>, topic: &str, queue_id: i32, offset: u64) -> PyResult<Wait> {
+    /// A step of `wait_message`, with a result like that of `Tail._step`.
+    fn _step_to_message(
+        &self,
+        py: Python<'_>,
+        call: PyRef<'_, Call>,
+        topic: &str,
+        queue_id: i32,
+        offset: u64,
+    ) -> PyResult<Py<PyAny>> {
         let offset = read::queue_offset(py, offset)?;
-        let wait = || self.opened.wait_message_async(topic, queue_id, offset);
-        Ok(Wait::ignoring_result(blocking::run(py, wait).or_raise(py)?))
+        call.step(py, self, |call| {
+            blocking::run(py, || self.opened.step_to_message(call, topic, queue_id, offset))
+                .or_raise(py)
+        })
     }
 
     /// The directory of the store.

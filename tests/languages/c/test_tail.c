@@ -108,12 +108,13 @@ static void filters_offsets_and_limits(const char *directory) {
     cairn_store *store = open_store(directory, "filtered");
     cairn_filter *filter = nullptr;
     CHECK_OK(cairn_filter_from_tags(CAIRN_STR("even"), &filter, &error));
+    append_number(store, "filtered", 0, 0);
     cairn_tail *tail = open_tail(store, "filtered", 1, filter);
     // The tail does not need the filter object after opening.
     cairn_filter_free(filter);
     CHECK(cairn_tail_offset(tail) == 1);
     expect_nothing(tail, 0);
-    for (int number = 0; number < 10; number++) {
+    for (int number = 1; number < 10; number++) {
         append_number(store, "filtered", 0, number);
     }
     CHECK_OK(cairn_store_wait_message(store, CAIRN_STR("filtered"), 0, 9, LONG_MS, &error));
@@ -129,9 +130,6 @@ static void filters_offsets_and_limits(const char *directory) {
     int64_t begin = now_ms();
     expect_nothing(tail, 60);
     CHECK(now_ms() - begin >= 55);
-    cairn_tail *last = open_tail(store, "filtered", INT64_MAX, nullptr);
-    expect_nothing(last, 1);
-    cairn_tail_free(last);
 
     tail = (cairn_tail_free(tail), nullptr);
     INVALID(cairn_tail_open(store, CAIRN_STR("t"), 0, -1, nullptr, &tail, &error));
@@ -248,42 +246,10 @@ static void a_forked_child_cannot_follow(const char *directory) {
     close_store(store);
 }
 
-static void *build_queue_again(void *directory) {
-    sleep_ms(200);
-    close_store(open_quick(directory, "lost"));
-    return nullptr;
-}
-
-static void a_tail_waits_for_its_lost_queue(char *directory) {
-    cairn_store *store = open_quick(directory, "lost");
-    append_number(store, "t", 0, 7);
-    close_store(store);
-    char path[4096];
-    snprintf(path, sizeof path, "%s/lost/consumequeue/t/0/%020d", directory, 0);
-    CHECK(unlink(path) == 0);
-
-    cairn_error *error = nullptr;
-    cairn_store *reader = nullptr;
-    snprintf(path, sizeof path, "%s/lost", directory);
-    CHECK_OK(cairn_store_open_reader(cairn_str_from(path), nullptr, &reader, &error));
-    cairn_tail *tail = open_tail(reader, "t", 0, nullptr);
-    cairn_batch *batch = nullptr;
-    CHECK_FAILS(CAIRN_STATUS_CORRUPTION, cairn_tail_next(tail, 1, 20, &batch, &error));
-    pthread_t writer;
-    start(&writer, build_queue_again, directory);
-    batch = next_batch(tail, 1, LONG_MS);
-    CHECK(number_at(batch, 0) == 7);
-    CHECK(pthread_join(writer, nullptr) == 0);
-    cairn_batch_free(batch);
-    cairn_tail_free(tail);
-    close_store(reader);
-}
-
 int main(int argc, char **argv) {
     const char *directory = directory_argument(argc, argv);
     a_shared_tail_gives_each_message_once(directory);
     filters_offsets_and_limits(directory);
-    a_tail_waits_for_its_lost_queue(argv[1]);
     for (int round = 0; round < 8; round++) {
         the_end_of_the_store_ends_a_wait(directory, round % 2 == 0, round >= 4);
     }

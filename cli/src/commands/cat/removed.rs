@@ -69,7 +69,7 @@ fn has_lost(
         && let Ok(reader) = open::queues(&command.dir, options)
         && let Ok(range) = reader.queue_range(topic, id)
     {
-        if range.is_some_and(|range| range.end.get() <= from) {
+        if range.is_none_or(|range| range.end.get() <= from) {
             return Ok(false);
         }
         let filter = wanted.filter.clone().unwrap_or_else(Filter::all);

@@ -82,6 +82,15 @@ impl MessageView {
         self.record().queue_offset_in(topic, queue_id).unwrap_or_else(|| self.queue_offset())
     }
 
+    pub(super) fn into_pin(self) -> Pin {
+        self.pin
+    }
+
+    #[inline(always)]
+    pub(super) fn borrowed(&self) -> BorrowedMessage<'_> {
+        BorrowedMessage::new(&self.pin, self.layout)
+    }
+
     /// Where the record is in memory.
     #[doc(hidden)]
     #[must_use]

@@ -59,11 +59,13 @@ pub(crate) mod next_offsets;
 pub(crate) mod old_damage;
 mod packed;
 pub(crate) mod presence;
+mod read_ahead;
 mod read_only;
 mod reads;
 mod records;
 pub(crate) mod recover;
 mod scan;
+mod source;
 mod stored_body;
 mod topics;
 mod used;
@@ -93,19 +95,17 @@ pub use message_view::BorrowedMessage;
 pub use packed::later_packed_at;
 pub(crate) use packed::read_message_at;
 pub(crate) use presence::paths_of;
+pub use read_ahead::ReadAhead;
 pub(crate) use read_only::check_locations;
 pub use read_only::{open_listed, open_log, open_read_only};
 pub(crate) use reads::read_log;
 pub use reads::{Batch, read_at};
 pub use records::{LogItem, Records};
-pub use scan::SavePosition;
-pub use scan::{
-    Deletions, Direction, Filled, FirstMessage, Locator, ReadInto, Scan, ScanEnd, Stretch,
-    open_tail,
-};
+pub use scan::{AskForSync, Deletions, Direction, Locator, Scan, ScanEnd, Stretch, open_tail};
 pub(crate) use scan::{
-    Either, ScanContext, SelectPacked, Unpack, check_range, open_reverse, open_scan,
+    Either, SavePosition, ScanContext, SelectPacked, Unpack, check_range, open_reverse, open_scan,
 };
+pub use source::{ReadInto, Source, Taken};
 pub(crate) use topics::QueueState;
 pub use topics::TopicTable;
 pub use topics::same_directory;

@@ -41,6 +41,11 @@ impl Cursor {
         *self = Self::new(position, self.crc);
     }
 
+    /// Moves to a record that it has passed. The pin begins there.
+    pub(super) fn move_back(&mut self, position: u64, pin: Pin) {
+        (self.position, self.pin) = (position, Some(pin));
+    }
+
     /// Reads the record at the position and moves to its end. If there is none, the position stays,
     /// and the pin that is returned begins there. `None` at the readable end of the log, where
     /// `pin` finds nothing.

@@ -386,13 +386,14 @@ options! {
     /// How many microseconds a scan spins before it sleeps, while it waits for another process. It
     /// then gets a message sooner, and keeps a processor busy.
     ///
-    /// A scan that polls or spins needs no system call, except to list the log files once a second,
-    /// and sees a new message within microseconds. One that sleeps gets it within 0.2 ms, on macOS
+    /// A scan that polls or spins needs no system call, except to look at the log files once a
+    /// second, and sees a new message within microseconds. One that sleeps gets it within 0.2 ms, on macOS
     /// or from a RocketMQ broker within 50 ms. The tail of a queue reads the queue's file, which
     /// gets a message within 20 ms.
     reader_spin_us: usize = 0, "", value::count, from 0 to 60_000_000;
-    /// Lets a tail fail with `OFFSET_OUT_OF_RANGE` if messages that it has not returned are gone.
-    /// With `false` it continues with the oldest one that is left.
+    /// Lets a tail fail with `OFFSET_OUT_OF_RANGE` if messages that it has not returned are gone,
+    /// or if it begins after the end of its queue. With `false` it continues with the oldest one
+    /// that is left, or begins at the end of a queue that is not empty.
     ///
     /// With queues, only the tail's own messages count, and not those that have moved to the end of
     /// their queue. Without queues, each removed message counts. A tail that begins at 0 always

@@ -5,6 +5,7 @@
 //! too. Each of these sources is only ever too low. If no writer lives, the reader
 //! [syncs the rest itself](super::own_sync).
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -16,6 +17,7 @@ use crate::commit_log::{LogItem, Records, ScanEnd};
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::{AbortMarker, is_locked};
 use crate::runtime::error::{Error, Result};
+use crate::runtime::wait::{Awaited, MarkPassed};
 use crate::runtime::watermark::ReadOnlyWatermark;
 use crate::types::status::Status;
 
@@ -30,8 +32,8 @@ impl ScanEnd for DurableHere {
         self.0.get()
     }
 
-    fn wait_past(&self, position: u64, deadline: Option<Instant>) -> bool {
-        self.0.wait_past(position, deadline)
+    fn arrival(self: Arc<Self>, position: u64) -> Box<dyn Awaited> {
+        Box::new(MarkPassed::new(self.0.clone(), position))
     }
 
     fn check(&self) -> Result<()> {
@@ -41,15 +43,7 @@ impl ScanEnd for DurableHere {
 
 /// The durable end of a log that another process writes, or has written.
 #[derive(Debug)]
-pub struct DurableThere(pub Arc<WatchedLog>);
-
-impl DurableThere {
-    /// Whether a scan at this position can continue, or would fail.
-    pub fn is_past(&self, position: u64) -> bool {
-        self.0.log.committed().get() > position && self.limit(position) > position
-            || self.check().is_err()
-    }
-}
+pub(super) struct DurableThere(pub(super) Arc<WatchedLog>);
 
 impl ScanEnd for DurableThere {
     fn update_end(&self) {
@@ -66,8 +60,8 @@ impl ScanEnd for DurableThere {
         if known > position { known } else { known.max(watched.durable_in_files()) }
     }
 
-    fn wait_past(&self, position: u64, deadline: Option<Instant>) -> bool {
-        self.0.spin_and_wait(position, deadline, || self.is_past(position))
+    fn arrival(self: Arc<Self>, position: u64) -> Box<dyn Awaited> {
+        Arc::clone(&self.0).limit_passed(self, position)
     }
 
     fn check(&self) -> Result<()> {
@@ -83,8 +77,8 @@ impl ScanEnd for DurableThere {
             .advise("scan it without the option durable"))
     }
 
-    fn is_closed_reader(&self) -> bool {
-        self.0.is_closed_reader()
+    fn catch_up(self: Arc<Self>) -> Option<Box<dyn Awaited>> {
+        Arc::clone(&self.0).catch_up().or_else(|| self.0.own_sync())
     }
 }
 
@@ -92,12 +86,14 @@ impl ScanEnd for DurableThere {
 #[derive(Debug, Default)]
 pub(super) struct DurableInFiles {
     checked_at: Option<Instant>,
-    offset: u64,
+    pub(super) offset: u64,
+    /// What the last look has found that this process must sync.
+    pub(super) unsynced: Option<Range<u64>>,
     /// Whether the last look has found that the files cannot tell.
     is_unknown: bool,
     /// The end of what this process has failed to sync, and the error. It never tries again,
     /// because the system reports a failed write only once.
-    failed_sync: Option<(u64, Error)>,
+    pub(super) failed_sync: Option<(u64, Error)>,
 }
 
 impl WatchedLog {
@@ -141,6 +137,7 @@ impl WatchedLog {
     /// Reads how far the log is durable, after what the `last` look has found.
     fn find_durable(&self, last: &mut DurableInFiles) -> Option<u64> {
         let known = last.offset;
+        last.unsynced = None;
         // This is read first, because a writer can open the store at any time.
         let end = self.log.committed().get();
         if matches!(AbortMarker::exists(self.log.disk(), &self.store_path), Ok(false)) {
@@ -161,16 +158,8 @@ impl WatchedLog {
         if from >= end || last.failed_sync.is_some() || !self.may_sync_itself() {
             return Some(durable);
         }
-        let intact_end = self.intact_end(from, end);
-        if intact_end == from {
-            return Some(durable);
-        }
-        if let Err(error) = self.sync_files(from..intact_end) {
-            last.failed_sync = Some((intact_end, error));
-            return Some(durable);
-        }
-        // A writer that has come meanwhile may have got the report of a failed write.
-        Some(if self.may_sync_itself() { intact_end } else { durable })
+        last.unsynced = Some(from..self.intact_end(from, end)).filter(|range| !range.is_empty());
+        Some(durable)
     }
 
     /// The end of the intact records and whole batches that follow a border, at most `end`.

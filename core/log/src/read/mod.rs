@@ -1,10 +1,10 @@
 //! Reads the log, which this process writes or another one. `commit_log/scan/` has the iterator.
 //!
 //! `readable_log.rs` and `scan_options.rs` have the public calls, and `end_by_time.rs` ends a scan
-//! that waits. The other files follow a log that another process writes: `follow.rs` finds its
-//! files, `walk.rs` its new records, `jump.rs` the way over many of them, `end.rs` its end despite
+//! that waits. The other files follow a log that another process writes: `follow.rs` opens it,
+//! `files.rs` finds its files, `walk.rs` its new records, `jump.rs` the way over many of them, `end.rs` its end despite
 //! damage, `durable.rs` how far it is synced, and `tail_limit.rs` how far tails may read.
-//! `deletions.rs` finds the deleted topics.
+//! `deletions.rs` finds the deleted topics. `waits.rs` and `poller.rs` wait for new records.
 //! `syncing_end.rs` asks a writer for syncs, and `own_sync.rs` syncs in place of a dead one.
 
 mod activity;
@@ -12,16 +12,19 @@ mod deletions;
 mod durable;
 mod end;
 mod end_by_time;
+mod files;
 mod follow;
 mod jump;
 mod last_refresh;
 mod named_scans;
 mod own_sync;
+mod poller;
 mod read_only_log;
 mod readable_log;
 mod scan_options;
 mod syncing_end;
 mod tail_limit;
+mod waits;
 mod walk;
 mod watcher;
 
@@ -30,8 +33,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-pub use durable::{DurableHere, DurableThere};
-pub use follow::{LEAST_PAUSE, MAX_PAUSE};
+pub use durable::DurableHere;
+use durable::DurableThere;
 pub use last_refresh::LastRefresh;
 pub use read_only_log::ReadOnlyLog;
 pub use readable_log::ReadableLog;
@@ -44,6 +47,7 @@ use crate::files::mapped::{MappedFileQueue, QueuePaths};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::RemoteWriter;
 use crate::runtime::opaque::opaque_debug;
+use crate::runtime::pool::Service;
 use crate::sys::sync::Mutex;
 
 /// Follows a log that another process writes. It notices new data only when a caller looks.
@@ -61,6 +65,12 @@ pub struct WatchedLog {
     spinning: Mutex<Option<(u64, Instant)>>,
     /// The time since which the files on disk belong to another log.
     exchanged: Mutex<Option<Instant>>,
+    next_file: files::NextFile,
+    /// Locked while this process syncs in place of a dead writer.
+    own_sync: Mutex<()>,
+    poller: poller::Poller,
+    /// Lets go of removed files.
+    watch: Mutex<Option<Service>>,
     pub store_path: PathBuf,
     /// That of this machine.
     pub boot_id: Option<u64>,
@@ -68,6 +78,8 @@ pub struct WatchedLog {
     writer: Mutex<Option<Arc<RemoteWriter>>>,
     /// The committed offset that the writer has shown at the last look.
     last_committed: AtomicU64,
+    /// The same when the reader was closed.
+    committed_at_close: AtomicU64,
     /// The end of the log at which the store was last found without the file `metrics`.
     without_metrics_at: AtomicU64,
     activity: Mutex<activity::Activity>,
@@ -93,7 +105,7 @@ pub trait KnownEnds: Send + Sync {
     /// The log is durable at least up to this physical offset, at which a record ends.
     fn known_durable(&self) -> u64;
 
-    /// See [`ReadableLog::begin_sync_for_tails`].
+    /// See [`SyncingEnd::request`].
     fn begin_sync_for_tails(&self) -> Result<Pending>;
 }
 

@@ -95,7 +95,7 @@ impl ReadableLog {
     /// Fails beside RocketMQ, which does not show how far its log is durable.
     fn check_knows_durable(&self) -> Result<()> {
         let end = self.durable_end();
-        end.limit(u64::MAX);
+        Arc::clone(&end).limit_when_known(u64::MAX);
         end.check()
     }
 
@@ -105,6 +105,6 @@ impl ReadableLog {
         from: PhysicalOffset,
         options: &ScanOptions<'_>,
     ) -> Result<Scan> {
-        self.scan_unselected(&options.clone().continuing(Arc::clone(held) as _, from))
+        self.scan_unselected(&options.clone().holding(Arc::clone(held) as _, from))
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::deletions::SavedDeletions;
 use super::end_by_time::EndByTime;
-use super::{DurableHere, DurableThere, OnDamage, ScanOptions, WatchedLog};
+use super::{DurableHere, DurableThere, OnDamage, ScanOptions, SyncingEnd, WatchedLog};
 use crate::append::Appender;
 use crate::commit_log::presence::check_none_lost;
 use crate::commit_log::{
@@ -227,12 +227,12 @@ impl ReadableLog {
         let skips = on_damage == OnDamage::Skip;
         let crc = if skips { CrcCheck::Verify } else { self.crc };
         let end = match options.held_name {
-            Some(_) => Some(self.durable_end_with_syncs()),
-            None if durable => Some(self.durable_end()),
-            None => self.readable_end(),
+            Some(_) if let Some(end) = SyncingEnd::of(self) => Some(Arc::new(end) as _),
+            _ if durable => Some(self.durable_end()),
+            _ => self.readable_end(),
         };
         let mut scan = if reverse {
-            let range = reverse_range(files, options, end.as_deref())?;
+            let range = reverse_range(files, options, end.as_ref())?;
             commit_log::open_reverse(files, range, crc)
         } else {
             let from = from_offset.unwrap_or_default();
@@ -308,8 +308,7 @@ impl ReadableLog {
     }
 
     /// The end of the log for scans with the option `durable`.
-    #[doc(hidden)]
-    pub fn durable_end(&self) -> Arc<dyn ScanEnd> {
+    pub(super) fn durable_end(&self) -> Arc<dyn ScanEnd> {
         match &self.written_by {
             WrittenBy::ThisProcess(_) => Arc::new(DurableHere(self.files.durable().clone())),
             WrittenBy::OtherProcess(watched) => Arc::new(DurableThere(Arc::clone(watched))),
@@ -346,7 +345,7 @@ impl ReadableLog {
             WrittenBy::ThisProcess(_) => self.files.committed().wait_past(offset.get(), deadline),
             WrittenBy::OtherProcess(watched) => {
                 watched.update_end();
-                watched.wait_past(offset.get(), deadline)
+                Arc::clone(watched).arrival(offset.get()).block(deadline)?
             }
         })
     }
@@ -386,6 +385,7 @@ impl ReadableLog {
         self.check()?;
         if let WrittenBy::OtherProcess(watched) = &self.written_by {
             watched.update_end();
+            watched.wait_for_next_file();
             ScanEnd::check(&**watched)?;
             self.files.check_after_end()?;
         }
@@ -397,7 +397,7 @@ impl ReadableLog {
 fn reverse_range(
     files: &MappedFileQueue,
     options: &ScanOptions<'_>,
-    end: Option<&dyn ScanEnd>,
+    end: Option<&Arc<dyn ScanEnd>>,
 ) -> Result<Range<u64>> {
     let committed = files.committed().get();
     let from = options.from_offset.map_or(committed, PhysicalOffset::get);
@@ -411,7 +411,7 @@ fn reverse_range(
             .expected(format!("an until of at most {from}"), until));
     }
     let Some(end) = end.filter(|_| from > until) else { return Ok(until..from) };
-    let limit = end.limit(from - 1);
+    let limit = Arc::clone(end).limit_when_known(from - 1);
     if limit < from {
         end.check()?;
     }

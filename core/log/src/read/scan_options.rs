@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::commit_log::{SavePosition, Unpack, check_key, check_topic};
+use crate::commit_log::{SavePosition, Scan, Unpack, check_key, check_topic};
 use crate::files::clock::Clock;
 use crate::filter::{Filter, Selection};
 use crate::runtime::error::{Error, Result};
@@ -209,9 +209,16 @@ impl<'a> ScanOptions<'a> {
         Self { name: Some(name), ..self }
     }
 
-    /// For a scan that continues at an offset, under the name that another one holds.
+    /// For a scan that continues another one at an offset, under the name that this one holds.
     #[doc(hidden)]
-    pub fn continuing(self, name: Arc<dyn SavePosition>, offset: PhysicalOffset) -> Self {
+    pub fn continuing(self, scan: &Scan, offset: PhysicalOffset) -> Self {
+        match scan.held_name() {
+            Some(name) => self.holding(Arc::clone(name), offset),
+            None => self.from_offset(offset),
+        }
+    }
+
+    pub(super) fn holding(self, name: Arc<dyn SavePosition>, offset: PhysicalOffset) -> Self {
         Self { name: None, held_name: Some(name), ..self }.from_offset(offset).durable(true)
     }
 

@@ -2,16 +2,19 @@
 //! durable messages, and asks for the sync of the others. Otherwise a saved offset could outlive
 //! its messages in a power failure, and would then skip new ones.
 
+use std::future::Future;
+use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Instant;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
 
 use super::readable_log::WrittenBy;
 use super::{ReadableLog, TailLimit};
 use crate::append::Pending;
-use crate::commit_log::ScanEnd;
+use crate::commit_log::{AskForSync, ScanEnd};
 use crate::flush::store_closed;
 use crate::runtime::error::Result;
-use crate::types::status::Status;
+use crate::runtime::wait::{Awaited, MarkPassed};
 
 /// The durable end of a log, for a scan that can ask its writer to move it.
 #[derive(Debug, Clone)]
@@ -20,27 +23,21 @@ pub struct SyncingEnd {
     durable: Arc<dyn ScanEnd>,
 }
 
-#[doc(hidden)]
-impl ReadableLog {
-    /// `None` in a reader, which cannot ask for a sync.
-    pub fn syncing_end(&self) -> Option<SyncingEnd> {
-        let can_ask = match &self.written_by {
+impl SyncingEnd {
+    /// `None` for a reader, which cannot ask for a sync.
+    pub fn of(log: &ReadableLog) -> Option<Self> {
+        let can_ask = match &log.written_by {
             WrittenBy::ThisProcess(_) => true,
             WrittenBy::OtherProcess(watched) => watched.has_leader(),
         };
-        can_ask.then(|| SyncingEnd { log: self.clone(), durable: self.durable_end() })
-    }
-
-    /// The [syncing end](Self::syncing_end) where there is one, and else the durable one.
-    pub fn durable_end_with_syncs(&self) -> Arc<dyn ScanEnd> {
-        self.syncing_end().map_or_else(|| self.durable_end(), |end| Arc::new(end))
+        can_ask.then(|| Self { log: log.clone(), durable: log.durable_end() })
     }
 
     /// Asks for the sync of all that was appended, at the pace that tails share. In a client, the
     /// wait also ends without that sync if the leader is stalled.
-    pub fn begin_sync_for_tails(&self) -> Result<Pending> {
-        self.check()?;
-        match &self.written_by {
+    pub fn request(&self) -> Result<Pending> {
+        self.log.check()?;
+        match &self.log.written_by {
             WrittenBy::ThisProcess(appender) => {
                 Ok(Pending::of_group(appender.flush.sync.request_for_tails(), None, None))
             }
@@ -49,13 +46,6 @@ impl ReadableLog {
             }
         }
     }
-}
-
-impl SyncingEnd {
-    /// See [`ReadableLog::begin_sync_for_tails`].
-    pub fn begin_sync(&self) -> Result<Pending> {
-        self.log.begin_sync_for_tails()
-    }
 
     /// Whether the queues lack messages that a sync would bring: they get only durable ones, or the
     /// messages are still in a buffer.
@@ -63,9 +53,11 @@ impl SyncingEnd {
         match &self.log.written_by {
             WrittenBy::ThisProcess(appender) => {
                 let log = appender.commit_log.files();
+                let appended = log.published();
+                self.update_end();
                 let takes_durable = appender.options.reads_only_durable();
                 let in_queues = if takes_durable { log.durable() } else { log.committed() };
-                in_queues.get() < log.published()
+                in_queues.get() < appended
             }
             WrittenBy::OtherProcess(watched) => {
                 watched.update_end();
@@ -76,37 +68,62 @@ impl SyncingEnd {
 }
 
 impl ScanEnd for SyncingEnd {
+    /// The messages in the pool can be examined only after their commit. Those in the buffer of a
+    /// store with sync flush are about to be synced in any case.
     fn update_end(&self) {
         self.durable.update_end();
+        if let WrittenBy::ThisProcess(appender) = &self.log.written_by
+            && appender.options.transient_store_pool_enable
+            && self.log.check().is_ok()
+        {
+            // A failure fences the store, which the next sync reports.
+            let _ = appender.commit_log.commit();
+        }
     }
 
     fn limit(&self, position: u64) -> u64 {
         self.durable.limit(position)
     }
 
-    /// Ends as soon as there is something to sync.
-    fn wait_past(&self, position: u64, deadline: Option<Instant>) -> bool {
-        match &self.log.written_by {
-            WrittenBy::ThisProcess(appender) => {
-                appender.commit_log.files().committed().wait_past(position, deadline)
-            }
-            WrittenBy::OtherProcess(watched) => watched.wait_past(position, deadline),
-        }
-    }
-
     fn check(&self) -> Result<()> {
         self.durable.check()
     }
 
-    fn asks_for_syncs(&self) -> bool {
-        true
+    fn arrival(self: Arc<Self>, position: u64) -> Box<dyn Awaited> {
+        match &self.log.written_by {
+            WrittenBy::ThisProcess(appender) => {
+                Box::new(MarkPassed::new(appender.commit_log.files().committed().clone(), position))
+            }
+            WrittenBy::OtherProcess(watched) => Arc::clone(watched).arrival(position),
+        }
     }
 
-    fn sync(&self) -> Result<()> {
-        match self.begin_sync().and_then(Pending::wait) {
-            // Closing syncs the log, and ends a tail without an error.
-            Err(error) if error.status() == Status::StoreClosed => Ok(()),
-            synced => synced,
-        }
+    fn catch_up(self: Arc<Self>) -> Option<Box<dyn Awaited>> {
+        Arc::clone(&self.durable).catch_up()
+    }
+
+    fn syncs(&self) -> Option<&dyn AskForSync> {
+        Some(self)
+    }
+}
+
+impl AskForSync for SyncingEnd {
+    fn begin_sync(&self) -> Result<Box<dyn Awaited>> {
+        Ok(Box::new(Synced(self.request()?)))
+    }
+}
+
+/// The end of a sync.
+struct Synced(Pending);
+
+impl Awaited for Synced {
+    fn block(&mut self, deadline: Option<Instant>) -> Result<bool> {
+        let left =
+            deadline.map_or(Duration::MAX, |it| it.saturating_duration_since(Instant::now()));
+        Ok(self.0.wait_for(left).transpose()?.is_some())
+    }
+
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<()>> {
+        Pin::new(&mut self.0).poll(context)
     }
 }

@@ -11,6 +11,7 @@ use crate::commit_log::ScanEnd;
 use crate::files::lock::is_locked;
 use crate::runtime::error::Result;
 use crate::runtime::metrics::RemoteWriter;
+use crate::runtime::wait::Awaited;
 
 /// The least time between two readings of the checkpoint, while messages wait for their sync.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -20,11 +21,6 @@ pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 pub struct TailLimit(pub Arc<WatchedLog>);
 
 impl TailLimit {
-    pub fn is_past(&self, position: u64) -> bool {
-        self.0.log.committed().get() > position && self.limit(position) > position
-            || self.check().is_err()
-    }
-
     /// Like [`ScanEnd::limit`], but notices at once that the writer has died. Fails if the rest
     /// of the log then cannot be synced.
     pub fn limit_now(&self, position: u64) -> Result<u64> {
@@ -33,9 +29,10 @@ impl TailLimit {
         if limit >= watched.log.committed().get() || is_locked(&watched.store_path) {
             return Ok(limit);
         }
-        watched.checked_limit.lock().checked_at = None;
-        let limit = self.limit(position);
-        watched.check_own_sync().map(|()| limit)
+        watched.check_limit_again();
+        self.limit(position);
+        watched.sync_itself();
+        watched.check_own_sync().map(|()| self.limit(position))
     }
 }
 
@@ -53,8 +50,12 @@ impl ScanEnd for TailLimit {
         }
     }
 
-    fn wait_past(&self, position: u64, deadline: Option<Instant>) -> bool {
-        self.0.spin_and_wait(position, deadline, || self.is_past(position))
+    fn arrival(self: Arc<Self>, position: u64) -> Box<dyn Awaited> {
+        Arc::clone(&self.0).limit_passed(self, position)
+    }
+
+    fn catch_up(self: Arc<Self>) -> Option<Box<dyn Awaited>> {
+        Arc::clone(&self.0).catch_up().or_else(|| self.0.own_sync())
     }
 
     fn check(&self) -> Result<()> {
@@ -72,6 +73,11 @@ pub(super) struct CheckedLimit {
 }
 
 impl WatchedLog {
+    /// Makes the next limit compare the file `metrics` with the checkpoint.
+    pub(super) fn check_limit_again(&self) {
+        self.checked_limit.lock().checked_at = None;
+    }
+
     /// The limit in the file `metrics`. A writer creates that file before it appends. So if it is
     /// missing, this looks for it again only when the log has grown.
     fn shown_limit(&self) -> Option<u64> {

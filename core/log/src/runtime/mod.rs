@@ -12,4 +12,6 @@ pub mod progress;
 pub mod replica_acks;
 pub mod running_time;
 pub mod service;
+pub mod step;
+pub mod wait;
 pub mod watermark;

@@ -1,8 +1,10 @@
 //! Compressed messages and packs. `scans/model.rs` has them with all options of a scan.
 
+use std::time::Duration;
+
 use super::scene::Scene;
 use crate::append::{Finish, Limits};
-use crate::bindings::{FirstMessage, ReadInto};
+use crate::bindings::{Call, ReadInto, Source, Taken};
 use crate::files::codec::content::compressed;
 use crate::{
     Compression, EncodedBatch, Filter, FlushMode, Log, Message, MessageView, PROPERTY_PACK,
@@ -91,7 +93,7 @@ fn a_view_that_is_used_again_forgets_the_body_that_it_has_decompressed() {
     let mut views = Vec::new();
     for body in &bodies {
         let sink = ReadInto::Views { views: &mut views, max: 1 };
-        scan.read_ahead(FirstMessage::Search, usize::MAX, sink).unwrap();
+        drop(scan.step(&mut Call::new(Duration::ZERO), usize::MAX, sink).unwrap());
         assert_eq!(views[0].body(), body);
     }
 }
@@ -198,8 +200,13 @@ fn a_pack_with_fewer_bytes_than_messages_comes_whole_unless_the_option_is_named(
 
         // No other scan could continue after a part of them.
         let mut scan = log.scan_with(&unpacking().reverse(reverse)).unwrap();
-        let filled = scan.read_ahead(FirstMessage::Search, 1, ReadInto::Function(&mut |_| true));
-        assert_eq!(filled.unwrap().count, 2000);
+        let mut count = 0;
+        let sink = ReadInto::Function(&mut |_| {
+            count += 1;
+            Taken::Yes
+        });
+        drop(scan.step(&mut Call::new(Duration::ZERO), 1, sink).unwrap());
+        assert_eq!(count, 2000);
     }
     assert_eq!(log.read_at(at(1)).unwrap_err().status(), Status::NotARecord);
 }
@@ -248,7 +255,7 @@ fn a_read_holds_one_large_pack_at_a_time() {
     let mut messages = Vec::new();
     for expected in [3, 3, 3, 0] {
         let sink = ReadInto::Views { views: &mut messages, max: 64 };
-        scan.read_ahead(FirstMessage::Search, usize::MAX, sink).unwrap();
+        drop(scan.step(&mut Call::new(Duration::ZERO), usize::MAX, sink).unwrap());
         assert_eq!(messages.len(), expected);
     }
 }

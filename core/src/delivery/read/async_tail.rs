@@ -3,19 +3,22 @@
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
-use cairnlog_log::{MessageView, Pending};
-
+use cairnlog_log::MessageView;
 use futures_core::Stream;
 
-use super::{Tail, WaitFuture};
-use crate::runtime::error::{Error, Result};
+use super::Tail;
+use super::tail_steps::advance;
+use crate::runtime::error::Result;
+use crate::runtime::step::{Call, Step};
+use crate::runtime::wait::Wait;
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 
-/// The most reads in one poll. Otherwise a filter without matches would keep other tasks from
+/// The most steps in one poll. Otherwise a filter without matches would keep other tasks from
 /// running.
-const MAX_READS: usize = 16;
+const MAX_STEPS: usize = 16;
 
 /// A stream of the messages of a queue, from [`Store::tail_async`](crate::Store::tail_async).
 ///
@@ -23,7 +26,8 @@ const MAX_READS: usize = 16;
 /// keeps the waker of its task. The thread that dispatches or syncs messages wakes it, so the waker
 /// must not block. Each poll reads the messages that are there from mapped files.
 ///
-/// The stream ends when the store is closed. An error does not end it: the next poll tries again.
+/// The stream ends when the store is closed. If messages are left then, it fails first. Any other
+/// error does not end it: the next poll tries again.
 ///
 /// ```
 /// # use cairnlog::{Filter, Message, QueueOffset, Result, Store, StoreOptions};
@@ -52,14 +56,14 @@ const MAX_READS: usize = 16;
 pub struct AsyncTail {
     tail: Tail,
     /// The current wait. It wakes the task unless it is dropped first.
-    waiting: Option<WaitFuture>,
-    /// The sync for which the tail has asked, until it has ended.
-    sync: Option<Pending>,
+    waiting: Option<Wait>,
+    call: Call,
+    has_ended: bool,
 }
 
 impl AsyncTail {
     pub(crate) fn new(tail: Tail) -> Self {
-        Self { tail, waiting: None, sync: None }
+        Self { tail, waiting: None, call: Call::new(Duration::MAX), has_ended: false }
     }
 
     /// The queue offset after the last returned message. A later tail can resume there.
@@ -79,53 +83,37 @@ impl AsyncTail {
     }
 
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Option<Result<MessageView>>> {
+        if let Some(message) = self.tail.ahead.pop_front() {
+            return Poll::Ready(Some(Ok(message)));
+        }
+        if self.has_ended {
+            return Poll::Ready(None);
+        }
+        let next = ready!(self.take_steps(context));
         self.waiting = None;
-        for _ in 0..MAX_READS {
-            if let Some(message) = self.tail.next_read() {
-                return Poll::Ready(Some(Ok(message)));
+        self.call = Call::new(Duration::MAX);
+        self.has_ended = next.as_ref().is_err_and(|error| error.status() == Status::StoreClosed);
+        Poll::Ready(next.transpose())
+    }
+
+    fn take_steps(&mut self, context: &mut Context<'_>) -> Poll<Result<Option<MessageView>>> {
+        // The store also wakes a task whose queue is blocked, and only a step finds that out.
+        self.waiting.take_if(|wait| wait.is_optional());
+        for _ in 0..MAX_STEPS {
+            if let Some(wait) = &mut self.waiting {
+                ready!(Pin::new(wait).poll(context))?;
+                self.waiting = None;
             }
-            if let Some(sync) = &mut self.sync {
-                let synced = ready!(Pin::new(sync).poll(context));
-                self.sync = None;
-                if let Err(error) = synced {
-                    return Poll::Ready(self.after_failed_sync(error));
+            match advance(&mut self.tail, &mut self.call)? {
+                Step::Pause => {}
+                Step::Wait(wait) => self.waiting = Some(wait),
+                Step::Read { .. } | Step::TimedOut | Step::End => {
+                    return Poll::Ready(Ok(self.tail.ahead.pop_front()));
                 }
-            }
-            match self.tail.read_on().or_else(|error| self.tail.accept(error).map(|()| false)) {
-                Err(error) => return Poll::Ready(Some(Err(error))),
-                Ok(true) => continue,
-                Ok(false) => {}
-            }
-            match self.tail.begin_sync() {
-                Some(Ok(sync)) => {
-                    self.sync = Some(sync);
-                    continue;
-                }
-                Some(Err(error)) => return Poll::Ready(self.after_failed_sync(error)),
-                None => {}
-            }
-            let mut wait = match self.tail.wait_async() {
-                Ok(wait) => wait,
-                Err(error) => return Poll::Ready(Some(Err(error))),
-            };
-            match Pin::new(&mut wait).poll(context) {
-                Poll::Pending => {
-                    self.waiting = Some(wait);
-                    return Poll::Pending;
-                }
-                Poll::Ready(true) => {}
-                // The store was closed. Its last messages may still be readable, or this reports
-                // why they are not.
-                Poll::Ready(false) => return Poll::Ready(self.tail.next()),
             }
         }
         context.waker().wake_by_ref();
         Poll::Pending
-    }
-
-    /// Closing syncs the log, and ends the stream without an error.
-    fn after_failed_sync(&mut self, error: Error) -> Option<Result<MessageView>> {
-        if error.status() == Status::StoreClosed { self.tail.next() } else { Some(Err(error)) }
     }
 }
 

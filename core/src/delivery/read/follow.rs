@@ -9,7 +9,6 @@ use cairnlog_log::internals::{LastRefresh, ScanEnd, WatchedLog, find_at};
 use super::gap::QueueGaps;
 use super::locator::QueueCheck;
 use super::tail_keys::TailKeys;
-use super::tail_poller::TailPoller;
 use super::{LeaderLog, WatchedStore};
 use crate::collections::OrderedMap;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, WatchedLogBounds};
@@ -55,7 +54,6 @@ impl WatchedStore {
             known_groups: Mutex::default(),
             lacking: QueueGaps::default(),
             undispatched: Default::default(),
-            poller: TailPoller::default(),
             lost: OnceLock::new(),
             queue_check: QueueCheck::default(),
             accepts_lost_queues: AtomicBool::new(false),

@@ -7,6 +7,7 @@
 
 use std::collections::HashMap;
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use cairnlog_log::internals::{Records, read_checkpoint_if_possible};
@@ -17,6 +18,7 @@ use crate::files::codec::record::CrcCheck;
 use crate::indexes::consume_queue::{ConsumeQueue, DecodedUnit, Units};
 use crate::runtime::error::Result;
 use crate::sys::sync::Mutex;
+use crate::types::offset::QueueOffset;
 
 /// The queues that lacked a message at their last read, each with that message.
 #[derive(Debug, Default)]
@@ -99,13 +101,22 @@ impl Reading {
     /// Whether the log has a message of a queue at `index` or later, where `index` is after the end
     /// of the queue. Always false for an open store, which knows these messages from
     /// [`Reading::appended_end`].
-    pub(super) fn has_in_log(&self, queue: &ConsumeQueue, index: u64) -> Result<bool> {
-        let Source::WatchedStore(watched) = &self.source else {
+    pub(super) fn has_in_log(&self, topic: &str, queue_id: i32, index: u64) -> Result<bool> {
+        if matches!(self.source, Source::Dispatcher(_)) {
             return Ok(false);
-        };
-        let min = self.log.min_offset();
-        let from = queue.physical_offset_before(queue.range().end)?.unwrap_or(min).max(min);
-        Ok(watched.find_in_log(queue, index, from)?.is_some())
+        }
+        let last = |queue: Arc<ConsumeQueue>| queue.physical_offset_before(queue.range().end);
+        let last = self.queue(topic, queue_id)?.map(last).transpose()?.flatten();
+        let from = last.unwrap_or(0).max(self.log.min_offset());
+        let mut records = Records::new(&self.log, from..self.log.committed().get(), CrcCheck::Skip);
+        while let Some(message) = records.next_intact()? {
+            let record = message.record();
+            let end = |first: QueueOffset| first.get() + u64::from(record.message_count_in(topic));
+            if record.queue_offset_in(topic, queue_id).is_some_and(|first| end(first) > index) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Whether a wait for a queue offset is over. If the look fails, the next read reports why.

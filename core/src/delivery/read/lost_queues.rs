@@ -4,7 +4,7 @@
 //! than it is. The same holds for each queue of a store that is written without queues.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 
 use cairnlog_log::internals::{Notes, Records, has_queues, read_checkpoint_if_possible};
 
@@ -21,24 +21,6 @@ use crate::types::status::Status;
 
 /// The queue offset of the last message that each such queue lacks, by topic and queue id.
 pub(super) type LostQueues = OrderedMap<(String, i32), u64>;
-
-/// Decides after which errors a tail waits, and logs why once.
-#[doc(hidden)]
-#[derive(Debug, Default)]
-pub struct LostQueueWait(AtomicBool);
-
-impl LostQueueWait {
-    /// Returns the error, unless a tail that has time left waits for a writer.
-    pub fn accept(&self, error: Error) -> Result<()> {
-        if !error.is_of_lost_queue() {
-            return Err(error);
-        }
-        if !self.0.swap(true, Ordering::Relaxed) {
-            tracing::warn!(%error, "a tail waits until a writer has built its queue");
-        }
-        Ok(())
-    }
-}
 
 impl WatchedStore {
     pub(crate) fn accept_lost_queues(&self) {

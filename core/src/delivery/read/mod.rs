@@ -14,8 +14,8 @@ mod removed;
 mod search;
 mod tail;
 mod tail_keys;
-mod tail_poller;
 mod tail_rules;
+mod tail_steps;
 mod time_hint;
 mod topic;
 mod undispatched;
@@ -25,14 +25,14 @@ mod wait;
 
 pub use async_tail::AsyncTail;
 pub(crate) use key::KeyKind;
-pub use lost_queues::LostQueueWait;
 pub(crate) use moved_span::{MOVES_FILE, has_moved, newest_span, span_text};
 pub(crate) use remote::{AnyQueues, RemoteQueues};
 pub(crate) use removed::{Loss, Unread};
 pub(crate) use search::Search;
 pub use tail::Tail;
-pub use tail_rules::TailRules;
+pub(crate) use tail_rules::TailRules;
 use time_hint::TimeHint;
+pub use topic::TopicTail;
 pub use wait::WaitFuture;
 pub(crate) use wait::poll_any;
 
@@ -45,7 +45,6 @@ use cairnlog_log::internals::{Deletions, KnownEnds, WatchedLog, later_packed_at,
 
 use gap::QueueGaps;
 use tail_keys::TailKeys;
-use tail_poller::TailPoller;
 use unindexed::IndexLook;
 
 use crate::delivery::dispatch::Dispatcher;
@@ -234,7 +233,6 @@ pub(crate) struct WatchedStore {
     known_groups: Mutex<follow::KnownGroups>,
     lacking: QueueGaps,
     undispatched: undispatched::Undispatched,
-    poller: TailPoller,
     /// Not set until a call needs to know where a queue ends.
     lost: OnceLock<lost_queues::LostQueues>,
     queue_check: locator::QueueCheck,
@@ -696,27 +694,13 @@ impl Reading {
         })
     }
 
-    /// The queue offset at which a tail begins that shall begin at `from`. If the queue has
-    /// messages but ends before `from`, this is its end. Otherwise the tail would skip the messages
-    /// that are appended up to there.
-    pub(crate) fn begin_at(
-        &self,
-        topic: &str,
-        queue_id: i32,
-        from: QueueOffset,
-    ) -> Result<QueueOffset> {
-        let index = from.get();
-        let end = self.end(topic, queue_id)?;
-        if end == 0 || index <= end {
-            return Ok(from);
+    /// Call this after a read. A store that has closed meanwhile has taken its files away, which
+    /// looks like retention.
+    fn check_is_open(&self) -> Result<()> {
+        if self.log.committed().is_closed() {
+            return Err(Error::new(Status::StoreClosed, "the store was closed"));
         }
-        if let Some(queue) = self.queue(topic, queue_id)?
-            && self.has_in_log(&queue, index - 1)?
-        {
-            return Ok(from);
-        }
-        tracing::warn!(topic, queue_id, from = index, end, "a tail begins at the end of its queue");
-        Ok(QueueOffset::new(end))
+        Ok(())
     }
 
     /// Waits until a queue can be read at a queue offset. False if the deadline passes or the store
@@ -749,7 +733,7 @@ impl Reading {
                 }
             }
             Source::WatchedStore(watched) => {
-                watched.wait(deadline, || self.ends_wait(topic, queue_id, offset))
+                watched.wait(deadline, &|| self.ends_wait(topic, queue_id, offset))
             }
         }
     }

@@ -1,16 +1,21 @@
-//! The queues of a cluster, which are read through requests and not from files.
+//! The queues of a directory or of a cluster, as tails and waits use them. Those of a cluster are
+//! read through requests.
 
-use std::future::{Future, poll_fn};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::SyncingEnd;
+use cairnlog_log::internals::ScanEnd;
 
-use super::{QueueBatch, ReadRequest, Reading, TailRules, TimeBoundary, WaitFuture, poll_any};
+use super::wait::{AnyOf, MessageArrival};
+use super::{
+    QueueBatch, ReadRequest, Reading, Source, TailRules, TimeBoundary, WaitFuture, WatchedStore,
+};
+use crate::collections::OrderedMap;
 use crate::runtime::error::Result;
 use crate::runtime::opaque::opaque_debug;
+use crate::runtime::wait::Awaited;
 use crate::runtime::watermark::Watermark;
 use crate::types::offset::QueueOffset;
 use crate::types::status::ReadOutcome;
@@ -58,28 +63,92 @@ pub(crate) enum AnyQueues {
 }
 
 impl AnyQueues {
-    /// For a tail, which ends without an error when its store is closed.
+    /// Reads for a tail.
     pub(super) fn read(
         &self,
         request: &ReadRequest<'_>,
         rules: &mut TailRules,
-        end: Option<&SyncingEnd>,
     ) -> Result<QueueBatch> {
-        let nothing = || QueueBatch::new(ReadOutcome::NoMessageInQueue, Vec::new(), 0, 0..0);
-        let no_queue = || QueueBatch::new(ReadOutcome::NoMatchedLogicQueue, Vec::new(), 0, 0..0);
         match self {
-            Self::Local(reading) => rules.read(reading, end, request),
-            Self::Remote(queues) => {
-                let read = |is_listed| {
-                    if is_listed {
-                        rules.check_remote(request, queues.read(request)?)
-                    } else {
-                        Ok(no_queue())
-                    }
-                };
-                unless_closed(&**queues, queues.is_listed(request.topic).and_then(read), nothing)
+            Self::Local(reading) => rules.read(reading, request),
+            Self::Remote(queues) if queues.is_listed(request.topic)? => {
+                rules.check_remote(request, queues.read(request)?)
+            }
+            Self::Remote(_) => {
+                Ok(QueueBatch::new(ReadOutcome::NoMatchedLogicQueue, Vec::new(), 0, 0..0))
             }
         }
+    }
+
+    /// The ids of a topic's queues that have had messages. A tail waits for a topic that a cluster
+    /// does not list.
+    pub(super) fn queue_ids(&self, topic: &str) -> Result<Vec<i32>> {
+        match self {
+            Self::Local(reading) => {
+                reading.refresh();
+                reading.queue_ids(topic)
+            }
+            Self::Remote(queues) if queues.is_listed(topic)? => queues.queues_of(topic),
+            Self::Remote(_) => Ok(Vec::new()),
+        }
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        match self {
+            Self::Local(reading) => reading.log.committed().is_closed(),
+            Self::Remote(queues) => queues.is_closed(),
+        }
+    }
+
+    /// The readable end of the log, as far as it is known.
+    pub(super) fn log_end(&self) -> u64 {
+        let Self::Local(reading) = self else { return 0 };
+        reading.log.committed().get()
+    }
+
+    /// The end of a queue with all that was appended. 0 on a cluster, whose reads see to that.
+    pub(super) fn end_now(&self, topic: &str, queue_id: i32) -> Result<u64> {
+        let Self::Local(reading) = self else { return Ok(0) };
+        reading.refresh();
+        reading.end(topic, queue_id)
+    }
+
+    /// The end of a queue without a look at any file.
+    pub(super) fn last_known_end(&self, topic: &str, queue_id: i32) -> u64 {
+        let Self::Local(reading) = self else { return 0 };
+        let end = reading.queues.find(topic, queue_id).map_or(0, |queue| queue.range().end);
+        reading.appended_end(topic, queue_id, end)
+    }
+
+    /// Whether another process has appended since the log had this end, perhaps to any queue.
+    pub(super) fn may_hide_messages(&self, log_end: u64) -> bool {
+        self.watched().is_some() && (self.log_end() > log_end || self.catch_up().is_some())
+    }
+
+    /// See [`ScanEnd::catch_up`].
+    pub(super) fn catch_up(&self) -> Option<Box<dyn Awaited>> {
+        Arc::clone(&self.watched()?.of_log).catch_up()
+    }
+
+    fn watched(&self) -> Option<&WatchedStore> {
+        match self {
+            Self::Local(Reading { source: Source::WatchedStore(watched), .. }) => Some(watched),
+            _ => None,
+        }
+    }
+
+    /// Happens when a queue can be read at an offset.
+    pub(crate) fn arrival(
+        &self,
+        topic: &str,
+        queue_id: i32,
+        offset: u64,
+    ) -> Result<Box<dyn Awaited>> {
+        let Self::Local(reading) = self else {
+            return Ok(AnyOf::boxed(vec![self.wait_message_async(topic, queue_id, offset)?]));
+        };
+        let (reading, topic) = (reading.clone(), topic.to_owned());
+        Ok(Box::new(MessageArrival { reading, topic, queue_id, offset, future: None }))
     }
 
     pub(crate) fn wait_message(
@@ -109,39 +178,49 @@ impl AnyQueues {
         }
     }
 
-    /// Waits until one of the queues can be read at its offset, or the topic has another queue.
-    pub(crate) fn wait_topic_async(
+    /// Happens when one of the `known` queues of a topic can be read at its offset, or the topic
+    /// has another queue.
+    pub(super) fn arrival_in_topic(
         &self,
         topic: &str,
-        known: &[(i32, QueueOffset)],
-    ) -> Result<impl Future<Output = ()> + Send + use<>> {
-        let mut waits = match self {
-            Self::Local(reading) => reading.waits_for_topic(topic, known)?,
+        known: OrderedMap<i32, u64>,
+    ) -> Result<Box<dyn Awaited>> {
+        // The count comes first, so that no queue is missed that is made after the list.
+        let next_move =
+            |count: Arc<Watermark>| WaitFuture::new(Arc::clone(&count), count.get() + 1);
+        let (more_queues, queue_ids) = match self {
+            Self::Local(reading @ Reading { source: Source::WatchedStore(watched), .. }) => {
+                let (reading, topic) = (reading.clone(), topic.to_owned());
+                let brings = move || reading.ends_wait_in_topic(&topic, &known);
+                return Ok(Arc::clone(&watched.of_log).polled(None, Arc::new(brings)));
+            }
+            Self::Local(reading) => {
+                let count = next_move(reading.queues.count_of(topic));
+                let others = reading.queues.numbers(topic).into_iter();
+                // A known queue need not exist. A close ends the wait for it all the same.
+                let others = others.filter(|id| !known.contains_key(id));
+                (count, known.keys().copied().chain(others).collect())
+            }
             Self::Remote(queues) => {
-                let changed = queues.routes_changed(topic);
-                let mut waits = vec![WaitFuture::new(Arc::clone(&changed), changed.get() + 1)];
+                let changed = next_move(queues.routes_changed(topic));
                 let is_listed = queues.is_listed(topic)?;
-                for queue_id in if is_listed { queues.all_queues_of(topic)? } else { Vec::new() } {
-                    let offset = known.iter().find(|(id, _)| *id == queue_id);
-                    let offset = offset.map_or(0, |(_, offset)| offset.get());
-                    waits.push(self.wait_message_async(topic, queue_id, offset)?);
-                }
-                waits
+                (changed, if is_listed { queues.all_queues_of(topic)? } else { Vec::new() })
             }
         };
-        Ok(poll_fn(move |context| poll_any(&mut waits, context)))
+        let mut waits = vec![more_queues];
+        for queue_id in queue_ids {
+            let offset = known.get(&queue_id).copied().unwrap_or(0);
+            waits.push(self.wait_message_async(topic, queue_id, offset)?);
+        }
+        Ok(AnyOf::boxed(waits))
     }
 }
 
-/// Replaces the error of a call that the close has ended.
-fn unless_closed<T>(queues: &dyn RemoteQueues, result: Result<T>, ended: fn() -> T) -> Result<T> {
-    result.or_else(|error| if queues.is_closed() { Ok(ended()) } else { Err(error) })
-}
-
+/// A close ends the wait without an error.
 fn end_of(queues: &dyn RemoteQueues, topic: &str, queue_id: i32) -> Result<Arc<Watermark>> {
-    unless_closed(queues, queues.end_of(topic, queue_id), || {
+    queues.end_of(topic, queue_id).or_else(|error| {
         let closed = Arc::<Watermark>::default();
         closed.close();
-        closed
+        if queues.is_closed() { Ok(closed) } else { Err(error) }
     })
 }

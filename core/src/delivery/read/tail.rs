@@ -2,20 +2,23 @@
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use cairnlog_log::internals::{ScanEnd, SyncingEnd};
-use cairnlog_log::{MessageView, Pending};
+use cairnlog_log::MessageView;
+use cairnlog_log::bindings::{ReadInto, Source};
+use cairnlog_log::internals::AskForSync;
 
-use super::{AnyQueues, LostQueueWait, QueueBatch, ReadRequest, TailRules, WaitFuture};
+use super::tail_steps::{QueueReader, advance, step};
+use super::{AnyQueues, QueueBatch, ReadRequest, TailRules};
 use crate::filter::Filter;
 use crate::runtime::error::{Error, Result};
+use crate::runtime::step::{Call, ReadEnd, Step};
+use crate::runtime::wait::Awaited;
 use crate::types::offset::QueueOffset;
-use crate::types::status::ReadOutcome;
 
 /// The least and the most messages that a read fetches ahead.
 const READ_AHEAD: RangeInclusive<usize> = 32..=512;
-const READ_AHEAD_BYTES: usize = 4 << 20;
+const READ_AHEAD_BYTES: usize = 1 << 20;
 
 /// An iterator over the messages of a queue, which can wait for new ones.
 ///
@@ -23,184 +26,214 @@ const READ_AHEAD_BYTES: usize = 4 << 20;
 /// [`Tail::next_timeout`]. [`ReadableStore::tail`](crate::ReadableStore::tail) has its rules.
 #[derive(Debug)]
 pub struct Tail {
-    queues: AnyQueues,
-    rules: TailRules,
-    /// `None` if the tail asks for no sync.
-    end: Option<SyncingEnd>,
-    topic: String,
-    queue_id: i32,
+    pub(super) queues: AnyQueues,
+    pub(super) rules: TailRules,
+    pub(super) topic: String,
+    pub(super) queue_id: i32,
     filter: Filter,
     /// The queue offset at which the next read begins.
     position: i64,
     /// Messages that were read but not returned yet.
-    ahead: VecDeque<MessageView>,
+    pub(super) ahead: VecDeque<MessageView>,
     /// How many the next read asks for.
     wanted: usize,
-    lost_queue: LostQueueWait,
-    /// Whether the last read has failed for a lost queue.
-    is_queue_lost: bool,
+    /// The highest end of the queue that it has seen.
+    known_end: u64,
+    /// The readable end of the log before the last read.
+    seen_log_end: u64,
+    is_at_end: bool,
+    has_warned: bool,
 }
 
 impl Tail {
-    pub(crate) fn new(
+    /// Begins at a queue offset, where 0 stands for the oldest message.
+    pub(crate) fn begin(
         queues: AnyQueues,
-        rules: TailRules,
-        end: Option<SyncingEnd>,
-        topic: &str,
-        queue_id: i32,
+        mut rules: TailRules,
+        (topic, queue_id): (&str, i32),
         from: QueueOffset,
         filter: Filter,
-    ) -> Self {
-        let position = from.to_i64();
-        let topic = topic.to_owned();
-        let wanted = *READ_AHEAD.start();
-        Self {
+    ) -> Result<Self> {
+        let request = ReadRequest::new(topic, queue_id, from.to_i64()).filter(filter);
+        let unread = match &queues {
+            AnyQueues::Local(reading) => rules.begin(reading, &request)?,
+            AnyQueues::Remote(_) => from.get()..0,
+        };
+        Ok(Self {
+            seen_log_end: queues.log_end(),
             queues,
             rules,
-            end,
-            topic,
+            topic: topic.to_owned(),
             queue_id,
-            filter,
-            position,
+            filter: request.filter,
+            position: QueueOffset::new(unread.start).to_i64(),
             ahead: VecDeque::new(),
-            wanted,
-            lost_queue: LostQueueWait::default(),
-            is_queue_lost: false,
+            wanted: *READ_AHEAD.start(),
+            known_end: unread.end,
+            is_at_end: false,
+            has_warned: false,
+        })
+    }
+
+    /// A tail of a queue that the topic has got since this one began.
+    pub(super) fn of_new_queue(&self, queue_id: i32) -> Self {
+        Self {
+            queues: self.queues.clone(),
+            rules: self.rules.for_new_queue(),
+            topic: self.topic.clone(),
+            queue_id,
+            filter: self.filter.clone(),
+            position: 0,
+            ahead: VecDeque::new(),
+            wanted: *READ_AHEAD.start(),
+            known_end: 0,
+            is_at_end: false,
+            ..*self
         }
     }
 
     /// The queue offset after the last returned message. A later tail can resume there.
     #[must_use]
     pub fn offset(&self) -> QueueOffset {
-        let ahead = self.ahead.front().map(|message| self.offset_of(message));
-        ahead.unwrap_or_else(|| QueueOffset::from_i64(self.position).unwrap_or_default())
+        let ahead = self.ahead.front().map(|message| self.resume_before(message));
+        QueueOffset::new(ahead.unwrap_or(self.position.cast_unsigned()))
     }
 
-    /// The queue offset that a message of this tail has in its queue.
-    #[doc(hidden)]
-    #[must_use]
-    #[inline]
-    pub fn offset_of(&self, message: &MessageView) -> QueueOffset {
-        message.offset_as_read_from(&self.topic, self.queue_id)
-    }
-
-    /// Returns the next message, and waits for it if there is none yet. `None` if the time runs out
-    /// or the store is closed.
+    /// Returns the next message, and waits for it if there is none yet. `None` if the time runs
+    /// out, or the store is closed while the tail is at its end.
     ///
     /// # Errors
     ///
     /// - [`Status::OffsetOutOfRange`](crate::Status::OffsetOutOfRange): messages that the tail has
     ///   not returned are gone.
+    /// - [`Status::StoreClosed`](crate::Status::StoreClosed): the store was closed, and the tail
+    ///   cannot read all its messages.
     /// - Those of [`Store::flush`](crate::Store::flush): the sync of the next message failed.
     /// - Those of [`crate::ReadableStore::read`]. If files of the queue are lost, a reader fails
     ///   only when the time has run out without a writer, which builds them again.
+    #[inline]
     pub fn next_timeout(&mut self, timeout: Duration) -> Result<Option<MessageView>> {
-        let deadline = Instant::now().checked_add(timeout);
-        let has_time = || deadline.is_none_or(|it| Instant::now() < it);
-        loop {
-            match self.step() {
-                Ok(None) if has_time() => {}
-                Err(error) if has_time() => self.accept(error)?,
-                found => return found,
-            }
-            let position = self.position.cast_unsigned();
-            if !self.queues.wait_message(&self.topic, self.queue_id, position, deadline)? {
-                return self.step();
-            }
+        if self.ahead.is_empty() {
+            Call::new(timeout).run(|call| advance(self, call))?;
         }
+        Ok(self.ahead.pop_front())
     }
 
-    /// Whether the last read has failed because a writer must build the queue again.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_queue_lost(&self) -> bool {
-        self.is_queue_lost
+    /// Returns up to `max_messages`, and waits only for the first one. The list is empty if
+    /// [`Tail::next_timeout`] would return `None`.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Tail::next_timeout`], if there is no message before the error.
+    pub fn next_many(
+        &mut self,
+        max_messages: usize,
+        timeout: Duration,
+    ) -> Result<Vec<MessageView>> {
+        self.read_many(max_messages, timeout)
     }
 
-    /// Returns the error of a read, unless the tail waits for the end of its cause.
-    pub(super) fn accept(&self, error: Error) -> Result<()> {
-        self.lost_queue.accept(error)
+    /// The queue offset of the first message that it has neither read nor examined.
+    pub(super) fn first_unexamined(&self) -> u64 {
+        self.position.max(self.rules.examined_to()).cast_unsigned()
     }
 
-    /// Returns the next message of those that were appended. It waits only for a sync.
-    fn step(&mut self) -> Result<Option<MessageView>> {
-        let found = self.next_without_sync()?;
-        if found.is_none()
-            && let Some(end) = self.end.as_ref().filter(|_| self.awaits_sync())
-        {
-            end.sync()?;
-            return self.next_without_sync();
-        }
-        Ok(found)
-    }
-
-    /// Whether a tail that has reached its end must read again after a sync.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn awaits_sync(&self) -> bool {
-        self.rules.awaits_sync()
-    }
-
-    /// Asks for the sync that the tail awaits, if there is one.
-    pub(super) fn begin_sync(&self) -> Option<Result<Pending>> {
-        self.end.as_ref().filter(|_| self.awaits_sync()).map(SyncingEnd::begin_sync)
-    }
-
-    /// Returns the next message, without any wait.
-    #[doc(hidden)]
-    pub fn next_without_sync(&mut self) -> Result<Option<MessageView>> {
-        loop {
-            if let Some(message) = self.next_read() {
-                return Ok(Some(message));
-            }
-            if !self.read_on()? {
-                return Ok(None);
-            }
-        }
-    }
-
-    /// Returns the next message that was already read.
-    pub(super) fn next_read(&mut self) -> Option<MessageView> {
-        self.ahead.pop_front()
-    }
-
-    /// Reads more messages. False if there are none at present.
-    pub(super) fn read_on(&mut self) -> Result<bool> {
+    /// Returns whether the read has got any further.
+    fn read_once(&mut self) -> Result<bool> {
         let request = ReadRequest::new(&self.topic, self.queue_id, self.position)
             .max_messages(self.wanted)
             .max_bytes(READ_AHEAD_BYTES)
             .filter(self.filter.clone());
-        let batch = self.queues.read(&request, &mut self.rules, self.end.as_ref());
-        self.is_queue_lost = batch.as_ref().is_err_and(Error::is_of_lost_queue);
-        let batch = batch?;
-        let moved = batch.next_offset() > self.position;
-        match batch.outcome() {
-            ReadOutcome::OffsetOverflowOne
-            | ReadOutcome::OffsetOverflowBadly
-            | ReadOutcome::NoMatchedLogicQueue
-            | ReadOutcome::NoMessageInQueue => return Ok(false),
-            _ if !moved => return Ok(false),
-            _ => {}
+        let before = (self.position, self.rules.examined_to());
+        let log_end = self.queues.log_end();
+        self.is_at_end = false;
+        let batch = self.queues.read(&request, &mut self.rules)?;
+        self.seen_log_end = log_end;
+        self.known_end = self.known_end.max(batch.range.end);
+        if !batch.is_at_end() {
+            self.position = self.position.max(batch.next_offset);
         }
-        self.position = batch.next_offset();
+        let has_moved = before != (self.position, self.rules.examined_to());
+        self.is_at_end = !has_moved || self.rules.has_seen_all(self.position, batch.range.end);
         self.wanted = batch.next_read_ahead();
-        self.ahead.extend(batch.into_messages());
-        Ok(true)
+        self.ahead.extend(batch.messages);
+        Ok(has_moved)
+    }
+}
+
+impl QueueReader for Tail {
+    #[inline]
+    fn next_buffer(&mut self) -> Option<&mut VecDeque<MessageView>> {
+        Some(&mut self.ahead).filter(|ahead| !ahead.is_empty())
     }
 
-    /// Waits for the next message after the end of the queue.
-    pub(super) fn wait_async(&self) -> Result<WaitFuture> {
-        let position = self.position.cast_unsigned();
-        self.queues.wait_message_async(&self.topic, self.queue_id, position)
+    fn read_on(&mut self) -> Result<bool> {
+        let has_moved = self.read_once()?;
+        if !has_moved || !self.ahead.is_empty() || !self.is_at_end {
+            return Ok(!has_moved);
+        }
+        // Only a read at the end of a queue finds what is not dispatched yet. Beside a fast writer
+        // of unwanted messages, none would ever begin there.
+        let end = self.queues.end_now(&self.topic, self.queue_id)?;
+        while self.ahead.is_empty() && self.first_unexamined() < end && self.read_once()? {}
+        self.is_at_end |= self.ahead.is_empty();
+        Ok(self.ahead.is_empty())
+    }
+
+    fn is_at_end(&self) -> bool {
+        self.is_at_end
+    }
+
+    fn warn_of_lost_queue(&mut self, error: &Error) {
+        if !std::mem::replace(&mut self.has_warned, true) {
+            tracing::warn!(%error, "a tail waits until a writer has built its queue");
+        }
+    }
+}
+
+impl ReadEnd for Tail {
+    fn is_closed(&self) -> bool {
+        self.queues.is_closed()
+    }
+
+    fn has_messages_left(&self, has_waited: bool) -> bool {
+        let end = self.known_end.max(self.queues.last_known_end(&self.topic, self.queue_id));
+        self.first_unexamined() < end
+            || !self.ahead.is_empty()
+            || !has_waited && self.queues.may_hide_messages(self.seen_log_end)
+    }
+
+    fn catch_up(&self) -> Option<Box<dyn Awaited>> {
+        self.queues.catch_up()
+    }
+
+    fn begin_sync(&self) -> Option<Result<Box<dyn Awaited>>> {
+        self.rules.awaited_sync().map(AskForSync::begin_sync)
+    }
+
+    fn arrival(&self) -> Result<Box<dyn Awaited>> {
+        self.queues.arrival(&self.topic, self.queue_id, self.first_unexamined())
+    }
+}
+
+impl Source for Tail {
+    fn step(&mut self, call: &mut Call, window_bytes: usize, sink: ReadInto<'_>) -> Result<Step> {
+        step(self, call, window_bytes, sink)
+    }
+
+    fn resume_at(&self) -> u64 {
+        self.offset().get()
+    }
+
+    fn resume_before(&self, message: &MessageView) -> u64 {
+        message.offset_as_read_from(&self.topic, self.queue_id).get()
     }
 }
 
 impl QueueBatch {
     /// How many messages a tail reads after these. The number doubles only within one log file,
     /// because messages that were read ahead keep their files.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn next_read_ahead(&self) -> usize {
+    fn next_read_ahead(&self) -> usize {
         let file = |message: &MessageView| message.place().file;
         let all = self.messages();
         let least = *READ_AHEAD.start();
@@ -213,6 +246,6 @@ impl Iterator for Tail {
     type Item = Result<MessageView>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.step().transpose()
+        self.next_timeout(Duration::ZERO).transpose()
     }
 }

@@ -1,14 +1,16 @@
-//! Lets async tasks wait for messages.
+//! Lets async tasks wait for messages, and threads for several queues at once.
 
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Instant;
 
-use super::{Reading, Source};
+use super::{Reading, Source, WatchedStore};
 use crate::delivery::dispatch::{Dispatcher, WaitingReader};
 use crate::runtime::error::{Error, Result};
-use crate::runtime::watermark::{ReadOnlyWatermark, Registration};
+use crate::runtime::wait::Awaited;
+use crate::runtime::watermark::{ReadOnlyWatermark, Registration, Watermark};
 use crate::types::status::Status;
 
 /// A future that is ready when a store has what a task waits for, from
@@ -74,6 +76,74 @@ pub(crate) fn poll_any(waits: &mut [WaitFuture], context: &mut Context<'_>) -> P
         Poll::Ready(())
     } else {
         Poll::Pending
+    }
+}
+
+/// One of several waits is over, or the store wants them looked at again.
+pub(super) struct AnyOf {
+    waits: Vec<WaitFuture>,
+    woken: Arc<Woken>,
+}
+
+/// Moves past 0 when it is woken.
+#[derive(Default)]
+struct Woken(Watermark);
+
+impl Wake for Woken {
+    fn wake(self: Arc<Self>) {
+        self.0.advance(1);
+    }
+}
+
+impl AnyOf {
+    pub(super) fn boxed(waits: Vec<WaitFuture>) -> Box<dyn Awaited> {
+        Box::new(Self { waits, woken: Arc::default() })
+    }
+}
+
+impl Awaited for AnyOf {
+    fn block(&mut self, deadline: Option<Instant>) -> Result<bool> {
+        let waker = Waker::from(Arc::clone(&self.woken));
+        let is_over = self.poll(&mut Context::from_waker(&waker)).is_ready();
+        Ok(is_over || self.woken.0.wait_past(0, deadline))
+    }
+
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<()>> {
+        poll_any(&mut self.waits, context).map(Ok)
+    }
+}
+
+/// A queue can be read at an offset.
+pub(super) struct MessageArrival {
+    pub(super) reading: Reading,
+    pub(super) topic: String,
+    pub(super) queue_id: i32,
+    pub(super) offset: u64,
+    pub(super) future: Option<WaitFuture>,
+}
+
+impl Awaited for MessageArrival {
+    fn block(&mut self, deadline: Option<Instant>) -> Result<bool> {
+        Ok(self.reading.wait_message(&self.topic, self.queue_id, self.offset, deadline))
+    }
+
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<()>> {
+        let Self { reading, topic, queue_id, offset, future } = self;
+        let future = match future {
+            Some(future) => future,
+            None => future.insert(reading.wait_message_async(topic, *queue_id, *offset)?),
+        };
+        Pin::new(future).poll(context).map(|_| Ok(()))
+    }
+}
+
+impl WatchedStore {
+    /// Waits until `is_there` returns true or the reader is closed.
+    pub(crate) fn wait_async(
+        &self,
+        is_there: impl Fn() -> bool + Send + 'static,
+    ) -> Result<WaitFuture> {
+        Ok(WaitFuture::new(self.of_log.mark_when(Box::new(is_there))?, 1))
     }
 }
 

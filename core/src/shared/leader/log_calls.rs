@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use cairnlog_log::internals::SyncingEnd;
+
 use super::service::Service;
 use crate::backend::{Appending, Backend, Positions, Waiting};
 use crate::engine::Engine;
@@ -30,7 +32,8 @@ impl LogCalls<'_> {
 
     /// Like [`Self::flush`], at the pace that all tails share.
     pub(super) fn sync_for_tails(&self) -> Result<Positions> {
-        self.engine.writer.log.begin_sync_for_tails()?.wait().and_then(|()| self.positions())
+        let end = SyncingEnd::of(&self.engine.writer.log);
+        end.map_or(Ok(()), |end| end.request()?.wait()).and_then(|()| self.positions())
     }
 
     /// Brings all messages into their queues that may be there, and those before `appended`.

@@ -9,7 +9,7 @@ use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
 /// The name of a scan. It is held until this is dropped, or its store is closed.
-pub trait SavePosition: Send + Sync {
+pub(crate) trait SavePosition: Send + Sync {
     /// Makes an offset of the scan durable as the position of the name.
     fn commit(&self, offset: PhysicalOffset) -> Result<()>;
 
@@ -37,7 +37,7 @@ impl Scan {
     /// Like [`Self::commit`], for an earlier offset of the scan. It never moves the name back.
     #[doc(hidden)]
     pub fn commit_at(&self, offset: PhysicalOffset) -> Result<()> {
-        let name = self.name.as_ref().ok_or_else(Self::refusal_to_commit)?;
+        let name = Self::name_of(Some(self))?;
         if offset > self.offset() {
             let error = Error::new(Status::OffsetOutOfRange, "the scan has not read so far");
             return Err(error.expected(format!("at most {}", self.offset()), offset));
@@ -45,21 +45,19 @@ impl Scan {
         name.commit(offset)
     }
 
-    #[doc(hidden)]
-    #[must_use]
-    pub fn refusal_to_commit() -> Error {
-        Error::new(Status::InvalidArgument, "only a scan with a name can commit")
-            .advise("open it with the option name")
+    /// Fails unless there is a scan, and it has a name.
+    pub(crate) fn name_of(scan: Option<&Self>) -> Result<Arc<dyn SavePosition>> {
+        scan.and_then(|scan| scan.name.clone()).ok_or_else(|| {
+            Error::new(Status::InvalidArgument, "only a scan with a name can commit")
+                .advise("open it with the option name")
+        })
     }
 
-    /// The name, for a binding that continues with another scan.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn held_name(&self) -> Option<&Arc<dyn SavePosition>> {
+    pub(crate) fn held_name(&self) -> Option<&Arc<dyn SavePosition>> {
         self.name.as_ref()
     }
 
     pub(crate) fn holding(self, name: Arc<dyn SavePosition>) -> Self {
-        Self { name: Some(name), ..self }
+        Self { name: Some(name), is_plain: false, ..self }
     }
 }

@@ -1,30 +1,31 @@
 //! The iterator over the log. It reads forwards here, and backwards in `reverse.rs`. `skipping.rs`
 //! passes damage, `jumps.rs` passes what an index leaves out, `unpacking.rs` takes packs apart, and
 //! `batches.rs` and `stretches.rs` give many messages at once to the bindings. `hidden.rs` says
-//! which records are no messages. `syncs.rs` asks for syncs, and `commit.rs` saves the position
-//! under a name.
+//! which records are no messages. `end.rs` waits and asks for syncs, and `commit.rs` saves the
+//! position under a name.
 //!
 //! The position of its cursor is a *border*: an offset at which a record begins or ends, or a file.
 //! The offset of the scan can also be that of a message inside a pack.
 
 mod batches;
 mod commit;
+mod end;
 mod hidden;
 mod jumps;
 mod locator;
 mod reverse;
 mod skipping;
 mod stretches;
-mod syncs;
 mod unpacking;
 
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-pub use self::batches::{Filled, FirstMessage, ReadInto};
-pub use self::commit::SavePosition;
+pub(crate) use self::commit::SavePosition;
+use self::end::Round;
+pub use self::end::{AskForSync, ScanEnd};
 pub use self::hidden::Deletions;
 use self::hidden::{Hidden, MayPassDeleted};
 use self::jumps::Jumps;
@@ -33,18 +34,19 @@ pub(crate) use self::locator::{Either, LEAST_CREDIT_BYTES};
 use self::reverse::Reverse;
 pub(crate) use self::reverse::open_reverse;
 pub use self::stretches::Stretch;
+use self::unpacking::{InPack, Unpacking};
 pub(crate) use self::unpacking::{SelectPacked, Unpack};
-use self::unpacking::{Step, Unpacking};
 use super::lookup::not_a_record;
 use super::message_view::{MessageView, count_record_read, view};
 use super::presence::check_none_lost;
+use super::source::Source;
 use super::walk::{Cursor, NoRecord, defect_at};
 use crate::files::codec::RecordView;
 use crate::files::codec::pack::may_be_packed;
 use crate::files::codec::record::{CrcCheck, RecordLayout};
 use crate::files::mapped::{MappedFileQueue, Pin, Progress};
 use crate::runtime::error::{Error, Result};
-use crate::runtime::opaque::opaque_debug;
+use crate::runtime::step::Call;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
@@ -54,36 +56,6 @@ pub(crate) struct ScanContext {
     /// The size of all ranges that scans have skipped.
     pub(crate) skipped_bytes: AtomicU64,
 }
-
-/// Decides where the log ends for a scan, if that is not simply the committed position of this
-/// process.
-pub trait ScanEnd: Send + Sync {
-    /// Looks for new records, and moves the readable end of the log after them.
-    fn update_end(&self);
-    /// A physical offset at which a scan at `position` must stop, although more may be readable.
-    fn limit(&self, _position: u64) -> u64 {
-        u64::MAX
-    }
-    /// Waits until a scan at `position` can continue. Returns false if the deadline passes or the
-    /// reader is closed first.
-    fn wait_past(&self, position: u64, deadline: Option<Instant>) -> bool;
-    /// Fails if the log can no longer be followed.
-    fn check(&self) -> Result<()>;
-    /// Whether the scan belongs to a reader that was closed, and so has released its files.
-    fn is_closed_reader(&self) -> bool {
-        false
-    }
-    /// Whether the limit is the durable end, and a scan that reaches it calls [`Self::sync`].
-    fn asks_for_syncs(&self) -> bool {
-        false
-    }
-    /// Asks for the sync of all that was appended, and waits for it.
-    fn sync(&self) -> Result<()> {
-        Ok(())
-    }
-}
-
-opaque_debug!(ScanEnd);
 
 /// Decides whether a scan returns a record.
 #[derive(Clone)]
@@ -134,8 +106,8 @@ impl std::fmt::Debug for MayPassRemoved {
 /// Damage is an error, and the scan stays there, unless its [options](crate::ScanOptions) let it
 /// skip. If retention removes the next file, the scan fails with [`Status::OffsetOutOfRange`], and
 /// the error names the new beginning of the log. Begin a new scan there. The messages of the file
-/// that the scan is reading stay readable. So they do after `close`. For later ones, the scan of a
-/// reader fails with [`Status::StoreClosed`], and that of a store ends.
+/// that the scan is reading stay readable. So they do after `close`. If there are later ones, the
+/// scan then fails with [`Status::StoreClosed`].
 ///
 /// The iterator of `ReadableStore::follow` is a tail. It continues after retention if that has
 /// removed none of its messages.
@@ -150,6 +122,11 @@ pub struct Scan {
     /// The scan ends here for good.
     until: u64,
     is_over: Option<IsOver>,
+    round: Round,
+    /// The scan wants no record from its position up to this offset, which is not durable.
+    examined_to: u64,
+    /// Whether it selects nothing, skips no damage and has no name.
+    is_plain: bool,
     /// Whether a record or a blank was found where the scan began. If not, the scan perhaps began
     /// inside a record, and this is not damage.
     on_boundary: bool,
@@ -231,6 +208,9 @@ impl Scan {
             progress: Progress::begin_at(from.get()),
             until: u64::MAX,
             is_over: None,
+            round: Round::default(),
+            examined_to: 0,
+            is_plain: true,
             on_boundary: false,
             scan_end: None,
             may_pass_removed: None,
@@ -266,6 +246,7 @@ impl Scan {
         packed: Arc<dyn SelectPacked>,
         is_wanted: impl Fn(&RecordView<'_>) -> bool + Send + Sync + 'static,
     ) -> Self {
+        self.is_plain = false;
         self.unpacking.selections.push(packed);
         let wanted_bytes = Arc::clone(&self.jumps.get_or_insert_default().wanted_bytes);
         self.wanted = Some(Wanted::narrowing(self.wanted.take(), move |record| {
@@ -304,9 +285,7 @@ impl Scan {
 
     /// Whether the scan has passed its `until` or its `until_time`, so that no wait can give it
     /// another message.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_finished(&self) -> bool {
+    pub(crate) fn is_finished(&self) -> bool {
         !self.is_reverse() && self.offset().get() >= self.until
     }
 
@@ -314,12 +293,6 @@ impl Scan {
     #[must_use]
     pub fn is_reverse(&self) -> bool {
         self.reverse.is_some()
-    }
-
-    /// Fails if the scan cannot wait for so long.
-    #[doc(hidden)]
-    pub fn check_may_wait(&self, timeout: Duration) -> Result<()> {
-        if self.is_reverse() && !timeout.is_zero() { Err(Self::refusal_to_wait()) } else { Ok(()) }
     }
 
     #[doc(hidden)]
@@ -330,7 +303,8 @@ impl Scan {
     }
 
     /// Returns the next message, and waits for it if there is none yet. `None` if the time runs
-    /// out, the store is closed, or the scan has ended for good by its `until` or `until_time`.
+    /// out, the store is closed while the scan is at its end, or the scan has ended for good by its
+    /// `until` or `until_time`.
     ///
     /// # Errors
     ///
@@ -340,36 +314,25 @@ impl Scan {
     /// - [`Status::MissingFile`]: its file is lost.
     /// - [`Status::WrongFileSize`], [`Status::Io`]: another program shortened the log file, or its
     ///   device fails.
+    /// - [`Status::StoreClosed`]: the store was closed, and the scan cannot read all its messages.
     /// - [`Status::InvalidArgument`]: the scan is a reverse one, and the timeout is not zero.
     pub fn next_timeout(&mut self, timeout: Duration) -> Result<Option<MessageView>> {
-        self.check_may_wait(timeout)?;
-        let deadline = Instant::now().checked_add(timeout);
-        let mut is_over = false;
-        loop {
-            if let Some(message) = self.next() {
-                return message.map(Some);
-            }
-            if is_over || self.is_finished() || self.is_reverse() {
-                return Ok(None);
-            }
-            let moved = self.wait(deadline);
-            if self.queue.committed().is_closed() {
-                // The store was closed. The messages before its end can still be read if their file
-                // is still pinned.
-                return self.next().transpose();
-            }
-            if !moved {
-                return Ok(None);
-            }
-            is_over = has_passed(deadline);
-        }
+        self.begin_search(!timeout.is_zero())?;
+        self.next_wanted().or_else(|| self.next_at_end(Call::new(timeout))).transpose()
     }
 
-    fn wait(&self, deadline: Option<Instant>) -> bool {
-        match &self.scan_end {
-            None => self.queue.committed().wait_past(self.cursor.position, deadline),
-            Some(scan_end) => scan_end.wait_past(self.cursor.position, deadline),
-        }
+    /// Returns up to `max_messages`, and waits only for the first one. The list is empty if
+    /// [`Scan::next_timeout`] would return `None`.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Scan::next_timeout`], if there is no message before the error.
+    pub fn next_many(
+        &mut self,
+        max_messages: usize,
+        timeout: Duration,
+    ) -> Result<Vec<MessageView>> {
+        self.read_many(max_messages, timeout)
     }
 
     /// The next message that is wanted, after any damage that the scan skips.
@@ -395,16 +358,21 @@ impl Scan {
         if self.hidden.has(&message.record()) { self.next_wanted() } else { Some(Ok(message)) }
     }
 
-    /// The next message of a scan that selects nothing and skips no damage.
+    /// The next message of a plain scan.
     fn next_of_all(&mut self) -> Option<Result<MessageView>> {
         match self.step_pinned() {
-            Some(Ok((pin, layout))) if self.hidden.may_have(layout) => {
-                self.unless_hidden(MessageView::new(pin, layout)).or_else(|| self.next_after_sync())
-            }
+            Some(Ok((pin, layout))) if self.hidden.may_have(layout) => self
+                .unless_hidden(MessageView::new(pin, layout))
+                .or_else(|| self.next_without_wait()),
             Some(Ok((pin, layout))) => Some(Ok(MessageView::new(pin, layout))),
             Some(Err(error)) => Some(Err(error)),
-            None => self.next_after_sync(),
+            None => self.next_without_wait(),
         }
+    }
+
+    #[cold]
+    fn next_without_wait(&mut self) -> Option<Result<MessageView>> {
+        self.next_at_end(Call::new(Duration::ZERO))
     }
 
     /// Returns the parts of a view, because they stay in registers. A view would be copied.
@@ -428,12 +396,12 @@ impl Scan {
             if self.cursor.position >= self.allowed_to {
                 if self.unpacking.is_in_pack() || self.is_reverse() {
                     let step = match self.unpacking.next_built(self.reverse.is_some()) {
-                        Some((pin, layout)) => Ok(Step::Message(pin, layout)),
+                        Some((pin, layout)) => Ok(InPack::Message(pin, layout)),
                         None => self.step_slowly().transpose()?,
                     };
                     let taken = match step {
-                        Ok(Step::Message(pin, layout)) => Some(take(pin, layout)),
-                        Ok(Step::Passed(bytes)) => pass(bytes),
+                        Ok(InPack::Message(pin, layout)) => Some(take(pin, layout)),
+                        Ok(InPack::Passed(bytes)) => pass(bytes),
                         Err(error) => return Some(Err(error)),
                     };
                     let Some(taken) = taken else { continue };
@@ -479,7 +447,7 @@ impl Scan {
 
     /// A step in a pack, or backwards. `None` at the end of the scan.
     #[inline(never)]
-    fn step_slowly(&mut self) -> Result<Option<Step<'_>>> {
+    fn step_slowly(&mut self) -> Result<Option<InPack<'_>>> {
         if !self.unpacking.is_in_pack() {
             let Some(layout) = self.step_back()? else { return Ok(None) };
             let pin = self.reverse.as_ref().and_then(|reverse| reverse.pin());
@@ -487,7 +455,7 @@ impl Scan {
                 pin.filter(|pin| self.unpacking.may_take(may_be_packed(pin.bytes(), layout)));
             if !may_be_pack.is_some_and(|pin| self.unpacking.takes(pin, layout, &self.hidden)) {
                 let pin = self.reverse.as_ref().and_then(|reverse| reverse.pin());
-                return Ok(pin.map(|pin| Step::Message(pin, layout)));
+                return Ok(pin.map(|pin| InPack::Message(pin, layout)));
             }
             self.enter_pack();
         }
@@ -501,7 +469,7 @@ impl Scan {
             return Ok(false);
         }
         self.progress.move_to(self.cursor.position, &self.queue);
-        let end = self.readable_end().min(self.until);
+        let end = self.readable_end().min(self.end_of_call());
         if self.cursor.position < end {
             self.hide_deleted()?;
             self.allowed_to = self.jump_forwards(end).min(self.progress.due_at());
@@ -543,15 +511,10 @@ impl Scan {
         self.scan_end.as_ref().map_or(Ok(()), |scan_end| scan_end.check())?;
         let at = self.cursor.position;
         let Some(first) = self.queue.removed_up_to(at) else {
-            if self.scan_end.as_ref().is_some_and(|scan_end| scan_end.is_closed_reader())
-                && at < self.queue.committed().get()
-                && self.queue.find(at).is_none()
-            {
-                return Err(was_closed());
-            }
             return self.queue.check_has_file(at).map(|()| false);
         };
-        if self.queue.after_last_removed(at) != Some(first) {
+        let at = at.max(self.examined_to);
+        if at < first && self.queue.after_last_removed(at) != Some(first) {
             check_none_lost(&self.queue, at)?;
             let Some(MayPassRemoved(may_pass)) = &self.may_pass_removed else {
                 return Err(was_removed(at, first));
@@ -562,10 +525,6 @@ impl Scan {
         self.on_boundary = true;
         Ok(true)
     }
-}
-
-fn has_passed(deadline: Option<Instant>) -> bool {
-    deadline.is_some_and(|deadline| deadline <= Instant::now())
 }
 
 fn was_closed() -> Error {
@@ -584,9 +543,9 @@ impl Iterator for Scan {
 
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
-        if self.wanted.is_none() && self.skipping.is_none() {
+        if self.is_plain {
             return self.next_of_all();
         }
-        self.next_wanted().or_else(|| self.next_after_sync())
+        self.next_timeout(Duration::ZERO).transpose()
     }
 }

@@ -14,7 +14,7 @@ use crate::types::status::Status;
 impl Scan {
     /// Makes the scan skip damage.
     pub(crate) fn skipping_damage(self, context: &Arc<ScanContext>) -> Self {
-        Self { skipping: Some(Arc::clone(context)), ..self }
+        Self { skipping: Some(Arc::clone(context)), is_plain: false, ..self }
     }
 
     /// The damaged ranges of the log that the scan has skipped so far, in the order in which it met

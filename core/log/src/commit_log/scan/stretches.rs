@@ -15,7 +15,7 @@ use crate::files::mapped::{Pin, Place};
 pub struct Stretch {
     /// Their size. It is 0 if there are none.
     pub size_bytes: usize,
-    /// Whether only [`Scan::read_ahead`] can continue: the next record needs more work, such as a
+    /// Whether only a step can continue: the next record needs more work, such as a
     /// pack, a hidden record or a damaged one. Otherwise the stretch has ended at a limit of the
     /// caller, or at the end of what the scan has looked at.
     pub is_interrupted: bool,

@@ -75,13 +75,18 @@ struct LastPack {
 }
 
 /// The result of a step in a pack.
-pub(super) enum Step<'a> {
+pub(super) enum InPack<'a> {
     Message(&'a Pin, RecordLayout),
     /// The pack has no wanted message. Its content has so many bytes.
     Passed(usize),
 }
 
 impl Unpacking {
+    /// For a new scan that selects the same messages.
+    pub(super) fn with_same_selection(&self) -> Self {
+        Self { mode: self.mode, selections: self.selections.clone(), ..Self::default() }
+    }
+
     /// False for most records that [`Self::takes`] leaves alone.
     #[inline(always)]
     pub(super) fn may_take(&self, may_be_packed: bool) -> bool {
@@ -260,7 +265,7 @@ impl Scan {
     /// Moves past the next message of the pack that the scan [is in](Unpacking::is_in_pack), if its
     /// record is not built yet.
     #[inline(never)]
-    pub(super) fn step_in_pack(&mut self) -> Result<Step<'_>> {
+    pub(super) fn step_in_pack(&mut self) -> Result<InPack<'_>> {
         self.hide_deleted()?;
         let whole = self.take_apart()?;
         let is_reverse = self.is_reverse();
@@ -278,10 +283,10 @@ impl Scan {
         }
         if let Some((stored, layout)) = whole {
             let last = self.unpacking.last.get_or_insert_default();
-            return Ok(Step::Message(last.pin.insert(stored), layout));
+            return Ok(InPack::Message(last.pin.insert(stored), layout));
         }
         let next = self.unpacking.next_built(is_reverse);
-        Ok(next.map_or(Step::Passed(content_bytes), |(pin, layout)| Step::Message(pin, layout)))
+        Ok(next.map_or(InPack::Passed(content_bytes), |(pin, layout)| InPack::Message(pin, layout)))
     }
 
     /// Selects the wanted messages of the record that the cursor has passed. Returns that record if

@@ -32,11 +32,11 @@ pub(super) mod write_policy;
 pub use mapped_file::Place;
 pub use mapped_file::{MappedFile, Pin};
 pub(crate) use passed::{Progress, chunks_of};
-pub(crate) use queue::WritesHeld;
 pub use queue::{
     FoundFile, MappedFileQueue, QueuePaths, is_left_by_system, list_files, list_parts, open_files,
     start_of,
 };
+pub(crate) use queue::{WritesHeld, find_file};
 pub(crate) use region_writer::PendingMagic;
 pub use region_writer::RegionWriter;
 pub(crate) use removed_ends::RemovedEnds;

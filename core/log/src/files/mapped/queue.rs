@@ -48,6 +48,11 @@ impl QueuePaths {
         &self.writable
     }
 
+    fn all(&self) -> impl Iterator<Item = (&PathBuf, Access)> {
+        let writable = self.writable.iter().map(|path| (path, Access::Write));
+        writable.chain(self.read_only.iter().map(|path| (path, Access::Read)))
+    }
+
     /// Whether a log file is in a directory to which the store writes.
     pub fn is_writable(&self, file: &Path) -> bool {
         self.writable.iter().any(|directory| Some(&**directory) == file.parent())
@@ -89,11 +94,25 @@ pub fn list_parts(disk: &dyn Disk, paths: &QueuePaths) -> Result<Vec<Vec<FoundFi
     Ok(parts.map(<[_]>::to_vec).collect())
 }
 
+/// Looks up the log file that begins at a physical offset. An empty one does not count.
+pub(crate) fn find_file(
+    disk: &dyn Disk,
+    paths: &QueuePaths,
+    start: u64,
+) -> Result<Option<FoundFile>> {
+    for (directory, access) in paths.all() {
+        let path = directory.join(format!("{start:020}"));
+        let entry = disk.find(&path).or_fail("cannot look up", &path)?;
+        if let Some(Entry { is_file: true, size_bytes: size_bytes @ 1.., .. }) = entry {
+            return Ok(Some(FoundFile { path, start, size_bytes, access }));
+        }
+    }
+    Ok(None)
+}
+
 fn list_all(disk: &dyn Disk, paths: &QueuePaths) -> Result<Vec<FoundFile>> {
     let mut files = Vec::new();
-    let directories = paths.writable.iter().map(|path| (path, Access::Write));
-    let read_only = paths.read_only.iter().map(|path| (path, Access::Read));
-    for (directory, access) in directories.chain(read_only) {
+    for (directory, access) in paths.all() {
         let entries = disk.list(directory).if_exists().or_fail("cannot list", directory)?;
         let files_only = |entry: &Entry| {
             entry.is_file && !is_unfinished_copy(&entry.name) && !is_left_by_system(&entry.name)
@@ -447,9 +466,15 @@ impl MappedFileQueue {
         self.committed.writable().advance(end);
     }
 
-    /// Replaces the list of files, after another process created or removed some.
-    pub(crate) fn set_files(&self, files: Vec<Arc<MappedFile>>) {
-        *self.files.write() = files;
+    /// Keeps only the files within a range of offsets, and adds `later` ones. Call this after
+    /// another process has created or removed some.
+    pub(crate) fn keep_files(&self, kept: Range<u64>, later: Vec<Arc<MappedFile>>) {
+        let mut files = self.files.write();
+        let end = files.partition_point(|file| file.start() < kept.end);
+        files.truncate(end);
+        let start = files.partition_point(|file| file.start() < kept.start);
+        files.drain(..start);
+        files.extend(later);
     }
 
     /// Replaces files that have other names by copies of their own, so that a snapshot made of hard

@@ -1,9 +1,9 @@
-//! The limits of a read of the bindings. `model.rs` compares its messages.
+//! The limits of a step. `model.rs` compares its messages.
 
 use std::time::Duration;
 
 use super::{offsets, reversed};
-use crate::bindings::{Filled, FirstMessage, ReadInto};
+use crate::bindings::{BorrowedMessage, Call, ReadAhead, ReadInto, Source, Step, Taken};
 use crate::tests::scene::Scene;
 use crate::{
     Compression, EncodedBatch, Filter, FlushMode, Log, Message, Scan, ScanOptions, encode_batch,
@@ -24,8 +24,19 @@ fn append_rare_pair(log: &Log, between: usize) {
     log.append(&rare).unwrap();
 }
 
-fn read(scan: &mut Scan, first: FirstMessage, window_bytes: usize) -> Filled {
-    scan.read_ahead(first, window_bytes, ReadInto::Function(&mut |_| true)).unwrap()
+/// The number of messages that a step of a call gives, and its result.
+fn read(scan: &mut Scan, mut call: Call, window_bytes: usize) -> (usize, Step) {
+    let mut count = 0;
+    let mut take = |_: BorrowedMessage<'_>| {
+        count += 1;
+        Taken::Yes
+    };
+    let step = scan.step(&mut call, window_bytes, ReadInto::Function(&mut take)).unwrap();
+    (count, step)
+}
+
+fn now() -> Call {
+    Call::new(Duration::ZERO)
 }
 
 #[test]
@@ -36,26 +47,40 @@ fn a_read_that_has_a_message_searches_only_its_window() {
     for options in [ScanOptions::new(), reversed()].map(with_property) {
         let mut scan = log.scan_with(&options).unwrap();
         let from = scan.offset().get();
-        let filled = read(&mut scan, FirstMessage::Search, 4000);
-        assert_eq!(filled, Filled { count: 1, is_at_end: false });
+        assert!(matches!(read(&mut scan, now(), 4000), (1, Step::Read { is_at_end: false })));
         assert!((4000..6000).contains(&scan.offset().get().abs_diff(from)));
-        assert_eq!(read(&mut scan, FirstMessage::AlreadyRead, 4000).count, 0);
-        let filled = read(&mut scan, FirstMessage::Search, 4000);
-        assert_eq!(filled, Filled { count: 1, is_at_end: true });
+        assert!(matches!(read(&mut scan, Call::further(), 4000), (0, Step::TimedOut)));
+        assert!(matches!(read(&mut scan, now(), 4000), (1, Step::Read { is_at_end: true })));
     }
 }
 
 #[test]
-fn a_long_search_returns_to_its_caller_unless_it_waits() {
+fn a_long_search_returns_to_its_caller() {
     let mut scene = Scene::new(FlushMode::Async);
     scene.options.segment_size_bytes = 8 << 20;
     let log = scene.open().unwrap();
     append_rare_pair(&log, 5000);
-    let wait = FirstMessage::Wait(Duration::ZERO);
-    for (first, expected) in [(FirstMessage::Search, [1, 0, 1]), (wait, [1, 1, 0])] {
-        let mut scan = log.scan_with(&with_property(ScanOptions::new())).unwrap();
-        assert_eq!(expected.map(|_| read(&mut scan, first, 1).count), expected);
-    }
+    let mut scan = log.scan_with(&with_property(ScanOptions::new())).unwrap();
+    let steps = [(); 4].map(|()| read(&mut scan, now(), 1));
+    assert!(matches!(steps, [(1, _), (0, Step::Pause), (1, _), (0, Step::TimedOut)]), "{steps:?}");
+}
+
+#[test]
+fn neither_the_position_nor_a_commit_covers_what_was_read_ahead() {
+    let scene = Scene::new(FlushMode::Async);
+    let log = scene.open().unwrap();
+    append_rare_pair(&log, 100);
+    let all = offsets(&log, &ScanOptions::new());
+    let mut reader = ReadAhead::new(log.scan_with(&ScanOptions::new().name("uplink")).unwrap());
+    assert!(now().run(|call| reader.fill(call, 50, false)).unwrap());
+    assert_eq!(reader.count(), 50);
+    let second = [(); 2].map(|()| reader.take().unwrap())[1].clone();
+    assert_eq!(reader.position(), all[2].get());
+    reader.put_back(second);
+    let too_far = reader.prepare_commit(Some(all[2])).map(drop).unwrap_err();
+    assert_eq!(too_far.status(), crate::Status::OffsetOutOfRange);
+    reader.prepare_commit(None).unwrap()().unwrap();
+    assert_eq!(log.followers().unwrap()[0].offset, all[1]);
 }
 
 #[test]
@@ -67,12 +92,12 @@ fn a_window_ends_inside_a_pack() {
     let first = log.append_packed(&batch, Compression::Lz4).unwrap();
     log.append_packed(&batch, Compression::Lz4).unwrap();
     let mut scan = log.scan_with(&ScanOptions::new()).unwrap();
-    assert_eq!(read(&mut scan, FirstMessage::Search, 1).count, 1);
+    assert_eq!(read(&mut scan, now(), 1).0, 1);
     assert_eq!(scan.offset().get(), first.physical_offset.get() + 1);
 }
 
 #[test]
-fn a_message_that_is_put_back_comes_again_also_without_a_pin() {
+fn a_message_that_is_refused_comes_again_also_without_a_pin() {
     let scene = Scene::new(FlushMode::Async);
     let log = scene.open().unwrap();
     while log.max_offset().get() < 2 * log.segment_size_bytes() {
@@ -81,8 +106,8 @@ fn a_message_that_is_put_back_comes_again_also_without_a_pin() {
     for options in [ScanOptions::new(), reversed()].map(with_property) {
         let mut scan = log.scan_with(&options).unwrap();
         let mut found = Vec::new();
-        while let Some(message) = scan.next().transpose().unwrap() {
-            scan.put_back(&message);
+        while now().run(|call| scan.step(call, 1, ReadInto::Function(&mut |_| Taken::No))).unwrap()
+        {
             assert!(scan.unpin());
             found.push(scan.next().unwrap().unwrap().physical_offset());
             assert!(scan.unpin());

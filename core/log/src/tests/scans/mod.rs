@@ -5,6 +5,7 @@ mod durable;
 mod jumps;
 mod model;
 mod own_sync;
+mod reader_files;
 mod reverse;
 mod stretches;
 mod times;

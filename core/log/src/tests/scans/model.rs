@@ -13,7 +13,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng};
 use super::jumps::Parts;
 use super::{HEAD_BYTES, at, forged_body, record_to_forge};
 use crate::append::{Finish, Limits};
-use crate::bindings::{CopiedRecord, FirstMessage, ReadInto};
+use crate::bindings::{Call, CopiedRecord, ReadInto, Source, Taken};
 use crate::test_hooks::{SEGMENT, eventually};
 use crate::tests::scene::Scene;
 use crate::types::names::BLOCK_INDEX_DIRECTORY;
@@ -360,23 +360,25 @@ const READERS: [Reader; 5] = [
         Ok(scan.offset().get())
     },
     |scan, count, found| {
-        let mut messages = Vec::new();
-        let sink = ReadInto::Views { views: &mut messages, max: count + 1 };
-        scan.read_ahead(FirstMessage::Wait(Duration::ZERO), usize::MAX, sink)?;
+        let mut messages = scan.next_many(count + 1, Duration::ZERO)?;
         // The last one was only read ahead.
-        let ahead = (messages.len() > count).then(|| scan.offset_before(&messages.remove(count)));
+        let ahead = (messages.len() > count).then(|| scan.resume_before(&messages.remove(count)));
         found.extend(messages.iter().map(|message| id_of(message.record())));
-        Ok(ahead.unwrap_or(scan.offset()).get())
+        Ok(ahead.unwrap_or(scan.resume_at()))
     },
     |scan, count, found| {
-        let mut messages = Vec::new();
         for _ in 0..2 {
-            let sink = ReadInto::Views { views: &mut messages, max: count + 1 };
-            scan.read_ahead(FirstMessage::Wait(Duration::ZERO), usize::MAX, sink)?;
-            if messages.len() > count {
-                scan.put_back(&messages.remove(count));
-            }
-            found.extend(messages.iter().map(|message| id_of(message.record())));
+            let most = found.len() + count;
+            Call::new(Duration::ZERO).run(|call| {
+                let sink = ReadInto::Function(&mut |message| {
+                    if found.len() == most {
+                        return Taken::No;
+                    }
+                    found.push(id_of(message.record()));
+                    Taken::Yes
+                });
+                scan.step(call, usize::MAX, sink)
+            })?;
             assert!(scan.unpin());
         }
         Ok(scan.offset().get())
@@ -385,9 +387,9 @@ const READERS: [Reader; 5] = [
         // Only the window ends this read.
         let sink = ReadInto::Function(&mut |message| {
             found.push(id_of(message.record()));
-            true
+            Taken::Yes
         });
-        scan.read_ahead(FirstMessage::Search, 100 * count, sink)?;
+        drop(scan.step(&mut Call::new(Duration::ZERO), 100 * count, sink)?);
         Ok(scan.offset().get())
     },
     |scan, count, found| {

@@ -1,9 +1,13 @@
 //! A durable scan syncs the files itself if no writer lives. A tail asks a living one.
 
 use std::sync::Arc;
+use std::task::{Context, Waker};
+use std::time::Duration;
 
+use crate::bindings::{self, ReadInto, Source, Step};
 use crate::checkpoint::UNTRUSTED_CACHE;
 use crate::read::WatchedLog;
+use crate::test_hooks::eventually;
 use crate::test_hooks::fault_disk::{Call, Hits};
 use crate::tests::scene::{Scene, fill};
 use crate::{FlushMode, Log, PhysicalOffset, ReadableLog, Result, ScanOptions, Status};
@@ -45,6 +49,25 @@ fn it_returns_the_last_messages_of_a_killed_writer_after_one_sync_of_each_file()
         assert_eq!(durable(&reader).unwrap(), placed);
         assert_eq!(syncs(&killed), 2);
     }
+}
+
+#[test]
+fn neither_a_step_nor_a_task_makes_that_sync() {
+    let (scene, _log, placed) = half_synced();
+    let killed = scene.copy();
+    let gate = killed.disk.hold(Call::SyncData, "commitlog", Hits::First);
+    let options = ScanOptions::new().durable(true).from_offset(placed[2]);
+    let mut scan = reader_of(&killed).scan_with(&options).unwrap();
+    let sink = ReadInto::Views { views: &mut Vec::new(), max: 1 };
+    let step = scan.step(&mut bindings::Call::new(Duration::ZERO), 1, sink).unwrap();
+    let Step::Wait(wait) = step else { panic!("{step:?}") };
+    let mut wait = Box::pin(wait);
+    let mut is_over = || wait.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready();
+    assert!(!is_over());
+    gate.wait_for_call();
+    gate.open();
+    eventually("the sync has ended", is_over);
+    assert_eq!((scan.count(), syncs(&killed)), (4, 2));
 }
 
 #[test]
@@ -91,7 +114,7 @@ fn it_syncs_nothing_after_a_failed_sync_or_in_the_store_of_a_broker() {
 fn a_scan_that_asks_for_a_sync_fails_with_it() {
     let (scene, log, placed) = half_synced();
     scene.disk.fail(Call::SyncData, "commitlog", Hits::First, libc::EIO);
-    let mut scan = log.scan(placed[0]).unwrap().with_end(Some(log.durable_end_with_syncs()));
+    let mut scan = log.scan_with(&ScanOptions::new().name("uplink")).unwrap();
     assert_eq!(scan.by_ref().take(2).filter(Result::is_ok).count(), 2);
     for _ in 0..2 {
         assert_eq!(scan.next().unwrap().unwrap_err().status(), Status::Io);

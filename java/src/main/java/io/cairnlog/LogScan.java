@@ -102,6 +102,18 @@ public final class LogScan implements Iterator<MessageView>, Iterable<MessageVie
   }
 
   /**
+   * Returns the next messages, and waits only for the first one.
+   *
+   * @param maxMessages how many messages to return at most
+   * @param limit the longest time to wait; zero does not wait
+   * @return a new list, which is empty if {@link #next(Duration)} would find no message
+   * @throws CairnException as {@link #next(Duration)}, if there is no message before the failure
+   */
+  public List<MessageView> next(int maxMessages, Duration limit) {
+    return ahead.next(maxMessages, limit);
+  }
+
+  /**
    * Returns the remaining messages as a sequential stream, which ends at the last message of the
    * log. It moves this scan, and need not be closed. An interrupt does not end it.
    */

@@ -4,6 +4,7 @@ import java.lang.ref.WeakReference;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.BitSet;
 import java.util.Collections;
 import java.util.Iterator;
@@ -21,6 +22,10 @@ import java.util.List;
  */
 public final class MessageBatch extends NativeHandle implements Iterable<MessageView> {
   private final List<MessageView> messages;
+
+  /** See {@link #sizesInFile}. Null unless the batch was {@linkplain #takeApart taken apart}. */
+  private final int @Nullable [] sizesApart;
+
   private final ReadOutcome outcome;
   private final long nextOffset;
   private final long minOffset;
@@ -41,7 +46,10 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
   private volatile boolean isClosed;
 
   private MessageBatch(
-      long handle, ByteBuffer described, @Nullable WeakReference<ReadableStore> store) {
+      long handle,
+      ByteBuffer described,
+      @Nullable WeakReference<ReadableStore> store,
+      @Nullable List<MessageView> apart) {
     super(handle == 0 ? State.RELEASED : new State(handle, Native::batchRelease, "batch"));
     this.store = handle == 0 ? store : null;
     outcome = ReadOutcome.fromCode(described.getInt());
@@ -54,14 +62,20 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
     if (running != null) {
       running.set(0, count);
     }
-    List<MessageView> read = new ArrayList<>(count);
+    List<MessageView> read = apart == null ? new ArrayList<>(count) : apart;
+    byte[] records = described.array();
     int at = described.position();
     for (int index = 0; index < count; index++) {
-      read.add(new MessageView(described.array(), at, this, index));
-      at = Records.stretchEnd(described.array(), at);
+      int end = Records.stretchEnd(records, at);
+      read.add(
+          apart == null
+              ? new MessageView(records, at, this, index)
+              : new MessageView(Arrays.copyOfRange(records, at, end), 0, this, index));
+      at = end;
     }
     described.position(at);
-    messages = Collections.unmodifiableList(read);
+    messages = apart == null ? Collections.unmodifiableList(read) : List.of();
+    sizesApart = apart == null ? null : sizesInFile(apart);
   }
 
   /** Takes over a batch from reading.rs: its handle, the result of the read, and the messages. */
@@ -71,18 +85,39 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
 
   /** The same for a batch that has no handle if it needs none. */
   static MessageBatch take(byte[] given, ReadableStore from) {
-    return take(Wire.reader(given), from.weakly);
+    return take(Wire.reader(given), from.weakly, null);
   }
 
   /** Takes over a batch. Does not read the data after its messages. */
   static MessageBatch take(ByteBuffer described) {
-    return take(described, null);
+    return take(described, null, null);
+  }
+
+  /**
+   * Like {@link #take(byte[])}, but adds the messages to a list, and keeps none. Each has an array
+   * of its own, so a program that keeps one does not hold the others.
+   */
+  static MessageBatch takeApart(byte[] given, List<MessageView> messages) {
+    return take(Wire.reader(given), null, messages);
+  }
+
+  /** Returns the size of each body that was not copied with its record, and 0 for the others. */
+  private static int[] sizesInFile(List<MessageView> messages) {
+    int[] sizes = new int[messages.size()];
+    for (int index = 0; index < sizes.length; index++) {
+      MessageView message = messages.get(index);
+      sizes[index] = message.hasBody() ? 0 : message.storedBodySize();
+    }
+    return sizes;
   }
 
   private static MessageBatch take(
-      ByteBuffer described, @Nullable WeakReference<ReadableStore> store) {
-    MessageBatch batch = new MessageBatch(described.getLong(), described, store);
-    if (!batch.isEmpty() && !batch.isReleased()) {
+      ByteBuffer described,
+      @Nullable WeakReference<ReadableStore> store,
+      @Nullable List<MessageView> apart) {
+    MessageBatch batch = new MessageBatch(described.getLong(), described, store, apart);
+    boolean isEmpty = (apart == null ? batch.messages : apart).isEmpty();
+    if (!isEmpty && !batch.isReleased()) {
       MappedFiles.add(batch.file, batch);
     }
     return batch;
@@ -201,15 +236,16 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
 
   /** Copies large bodies, and releases the engine's batch, unless a running attempt needs that. */
   void unmap() {
-    long bytes = messages.stream().mapToLong(it -> it.hasBody() ? 0 : it.storedBodySize()).sum();
+    int[] sizes = sizesApart == null ? sizesInFile(messages) : sizesApart;
+    long bytes = Arrays.stream(sizes).asLongStream().sum();
     if (hasRunning() || !MappedFiles.hasRoomFor(bytes)) {
       return;
     }
-    Copies made = new Copies(size());
-    for (int index = 0; index < size(); index++) {
+    Copies made = new Copies(sizes.length);
+    for (int index = 0; index < sizes.length; index++) {
       int at = index;
-      if (!get(at).hasBody()) {
-        made.bodies[at] = callOr(batch -> bodyOf(batch, at), () -> null);
+      if (sizes[at] > 0) {
+        made.bodies[at] = callOr(batch -> bodyOf(batch, at, sizes[at]), () -> null);
       }
       made.ids[at] = running == null ? null : deliveryId(at);
     }
@@ -224,12 +260,12 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
         () -> copies().ids[index]);
   }
 
-  byte[] copyBody(int index) {
-    return callOr(batch -> bodyOf(batch, index), () -> copies().bodies[index].clone());
+  byte[] copyBody(int index, int size) {
+    return callOr(batch -> bodyOf(batch, index, size), () -> copies().bodies[index].clone());
   }
 
-  private byte[] bodyOf(long batch, int index) {
-    byte[] body = new byte[get(index).storedBodySize()];
+  private static byte[] bodyOf(long batch, int index, int size) {
+    byte[] body = new byte[size];
     Native.batchCopyBody(batch, index, body);
     return body;
   }

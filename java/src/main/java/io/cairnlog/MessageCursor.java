@@ -5,7 +5,6 @@ import java.nio.ByteOrder;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
-import java.util.function.BooleanSupplier;
 
 /**
  * Moves over messages without allocating an object for each. For one thread at a time, but any
@@ -26,7 +25,6 @@ import java.util.function.BooleanSupplier;
  */
 public final class MessageCursor implements AutoCloseable {
   private final RecordSource source;
-  private final BooleanSupplier reads = this::next;
   private final @Nullable NativeHandle tail;
   private volatile boolean isClosed;
 
@@ -59,13 +57,17 @@ public final class MessageCursor implements AutoCloseable {
    * @throws StoreClosedException if the cursor is closed, or needs to read and its store is closed
    */
   public boolean next() {
+    return move(Duration.ZERO);
+  }
+
+  private boolean move(Duration limit) {
     if (isClosed) {
       throw NativeHandle.closed("cursor");
     }
     decompressed = null;
     if (!source.hasRecord()) {
       at = -1;
-      if (!source.read(true)) {
+      if (!source.read(limit, true)) {
         return false;
       }
     }
@@ -82,7 +84,8 @@ public final class MessageCursor implements AutoCloseable {
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if a reverse cursor would wait
    */
   public boolean next(Duration limit) {
-    return source.await(limit, reads);
+    source.checkMayWait(limit);
+    return move(limit);
   }
 
   /**

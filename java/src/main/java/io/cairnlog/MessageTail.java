@@ -2,6 +2,7 @@ package io.cairnlog;
 
 import java.time.Duration;
 import java.util.Iterator;
+import java.util.List;
 import java.util.NoSuchElementException;
 import java.util.Optional;
 import java.util.stream.Stream;
@@ -84,6 +85,18 @@ public final class MessageTail extends NativeHandle
    */
   public Optional<MessageView> next(Duration limit) {
     return ahead.next(limit);
+  }
+
+  /**
+   * Returns the next messages, and waits only for the first one.
+   *
+   * @param maxMessages how many messages to return at most
+   * @param limit the longest time to wait; zero does not wait
+   * @return a new list, which is empty if {@link #next(Duration)} would find no message
+   * @throws CairnException as {@link #next(Duration)}, if there is no message before the failure
+   */
+  public List<MessageView> next(int maxMessages, Duration limit) {
+    return ahead.next(maxMessages, limit);
   }
 
   /**

@@ -20,8 +20,8 @@ import java.util.Optional;
  * buffers that you already have, stay valid, also after the store is closed. A field is decoded
  * when you ask for it.
  *
- * <p>A read copies records to the heap, except for bodies above 512 bytes. Up to 64 KiB of records
- * share an array, or all those of a batch. To keep only a few messages for long, keep their fields.
+ * <p>A read copies records to the heap, except for bodies above 512 bytes. A message of a scan or a
+ * tail holds a few KiB at most. Those of a batch share one array.
  */
 public final class MessageView {
   /**
@@ -131,7 +131,7 @@ public final class MessageView {
   private byte[] storedBody() {
     if (!hasBody()) {
       checkBatch();
-      return batch.copyBody(index);
+      return batch.copyBody(index, storedBodySize());
     }
     int begin = Records.bodyIndex(records, at);
     return Arrays.copyOfRange(records, begin, begin + storedBodySize());

@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 575867039;
+  static final int ABI_VERSION = 1070906480;
 
   private Native() {}
 
@@ -89,9 +89,6 @@ final class Native {
   static native long storeOffsetAtTime(
       long store, byte[] topic, int queueId, long timeMs, boolean upper);
 
-  static native boolean storeWaitMessage(
-      long store, byte[] topic, int queueId, long offset, long limitMs);
-
   static native boolean storeWaitDispatched(long store, long end, long limitMs);
 
   static native long storeFlushAsync(long store);
@@ -102,17 +99,12 @@ final class Native {
 
   static native long storeWaitReadableAsync(long store, long offset);
 
-  static native boolean storeWaitForDurableScan(long store, long offset, long limitMs);
+  static native long storeStepToMessage(
+      long store, byte[] topic, int queueId, long offset, long leftNanos, int state);
 
-  static native long storeWaitForDurableScanAsync(long store, long offset);
+  static native boolean waitBlock(long wait, long limitMs);
 
-  static native void storeSyncForTails(long store);
-
-  static native long storeSyncForTailsAsync(long store);
-
-  static native long storeWaitForTailAsync(long store, long offset);
-
-  static native long storeWaitMessageAsync(long store, byte[] topic, int queueId, long offset);
+  static native int waitCallState(long wait);
 
   static native long waitPoll(long wait, long token);
 
@@ -142,6 +134,8 @@ final class Native {
       long store,
       byte[] request,
       long from,
+      long leftNanos,
+      int state,
       int windowBytes,
       long scratch,
       int capacity,
@@ -150,7 +144,8 @@ final class Native {
 
   static native byte[] storeScanBatch(long store, byte[] request, long from, int windowBytes);
 
-  static native byte[] storeScanUnpacked(long store, byte[] request, long from, int windowBytes);
+  static native byte[] storeScanUnpacked(
+      long store, byte[] request, long from, long leftNanos, int state, int windowBytes);
 
   static native void checkIsText(byte[] record);
 
@@ -161,11 +156,13 @@ final class Native {
   static native byte[] tailNext(long tail, int windowBytes);
 
   static native void tailCopyRecords(
-      long tail, int windowBytes, long scratch, int capacity, boolean takesLarge);
-
-  static native void tailWait(long tail, long limitMs);
-
-  static native boolean tailIsQueueLost(long tail);
+      long tail,
+      long leftNanos,
+      int state,
+      int windowBytes,
+      long scratch,
+      int capacity,
+      boolean takesLarge);
 
   static native void tailRelease(long tail);
 

@@ -14,7 +14,6 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Supplier;
 
 /** The methods for reading a store, for {@link CairnStore} and {@link StoreReader}. */
@@ -232,16 +231,13 @@ public abstract class ReadableStore extends NativeHandle {
    * for their sync and waits for it, also with a limit of zero. {@link
    * StoreOptions.Builder#readUncommitted} turns that off.
    *
-   * <p>If the queue ends before this offset, as in a restored backup, the tail begins at the end,
-   * and the store logs a warning.
-   *
    * @param queueId the queue of the topic, which need not exist yet
    * @param offset the queue offset of the first message; 0 for the oldest one
    * @return the iterator, for one thread, which must close it
-   * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} for a negative queue offset, or if it
-   *     is not 0 and messages from there on are gone; {@link Status#INVALID_ARGUMENT} in a store
-   *     without queues; another status if the name of the topic or the number of the queue is not
-   *     allowed
+   * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} for a negative queue offset, if it
+   *     is not 0 and messages from there on are gone, or if the queue ends before it, as in a
+   *     restored backup; {@link Status#INVALID_ARGUMENT} in a store without queues; another status
+   *     if the name of the topic or the number of the queue is not allowed
    */
   public final MessageTail tail(String topic, int queueId, long offset, Filter filter) {
     return openTail(topic, queueId, offset, filter);
@@ -416,28 +412,13 @@ public abstract class ReadableStore extends NativeHandle {
    */
   public final boolean waitMessage(String topic, int queueId, long offset, Duration limit) {
     byte[] topicBytes = Wire.utf8(topic);
-    // A writer can still build a lost queue, so only the last slice reports it.
-    AtomicReference<@Nullable CorruptionException> lost = new AtomicReference<>();
-    WaitSlice slice =
-        (store, ms) -> {
-          lost.set(null);
-          try {
-            return Native.storeWaitMessage(store, topicBytes, queueId, offset, ms);
-          } catch (CorruptionException failure) {
-            lost.set(failure);
-            return false;
-          }
-        };
-    boolean isThere =
-        await(
-            limit,
-            slice,
-            store -> Native.storeWaitMessageAsync(store, topicBytes, queueId, offset));
-    CorruptionException failure = lost.get();
-    if (failure != null) {
-      throw failure;
-    }
-    return isThere;
+    Steps.Step step =
+        (leftNanos, state) ->
+            callBriefly(
+                store ->
+                    Native.storeStepToMessage(
+                        store, topicBytes, queueId, offset, leftNanos, state));
+    return new Steps(this, parked, step, () -> callHere(store -> null)).run(limit) == Steps.READ;
   }
 
   /**
@@ -451,11 +432,6 @@ public abstract class ReadableStore extends NativeHandle {
         limit,
         (store, ms) -> Native.storeWaitReadable(store, physicalOffset, ms),
         store -> Native.storeWaitReadableAsync(store, physicalOffset));
-  }
-
-  /** Like {@link #waitReadable}, but as one slice of a longer wait. */
-  boolean isReadable(long physicalOffset, long milliseconds) {
-    return callBriefly(store -> Native.storeWaitReadable(store, physicalOffset, milliseconds));
   }
 
   /** One slice of a wait in the engine, see {@link Waiting}. */

@@ -4,10 +4,9 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.nio.ByteBuffer;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
-import java.util.function.BooleanSupplier;
-import java.util.function.LongConsumer;
 
 /**
  * Copies the next records of the log or of a tail to the heap, with one native call for many. The
@@ -15,14 +14,7 @@ import java.util.function.LongConsumer;
  */
 final class RecordSource {
   /** The index of the records in scratch memory. See records.rs. */
-  private static final int HEAD_BYTES = 28;
-
-  /** Why a read has stopped. See {@code Stop} in records.rs. */
-  private static final int AT_LIMIT = 0;
-
-  private static final int AT_END = 1;
-  private static final int FINISHED = 2;
-  private static final int AWAITS_SYNC = 3;
+  private static final int HEAD_BYTES = 32;
 
   /**
    * How far a read reads ahead at first, and at most. The window doubles with each read, so a
@@ -32,8 +24,8 @@ final class RecordSource {
 
   private static final int MAX_WINDOW_BYTES = 1 << 20;
 
-  /** A read that leaves less of its memory unused is full. The next one will probably be, too. */
-  private static final int MAX_UNUSED_BYTES = 2 << 10;
+  /** Messages share a copy of so many bytes, so that one that a program keeps holds little. */
+  private static final int CHUNK_BYTES = 2 << 10;
 
   final ReadableStore store;
   final Parking.Parked parked = new Parking.Parked();
@@ -50,23 +42,21 @@ final class RecordSource {
   /** The same in UTF-8, or empty. */
   private final byte[] queueTopicBytes;
 
-  private final int queueId;
-
   private long nextOffset;
-  private int stop = AT_END;
   private int windowBytes = FIRST_WINDOW_BYTES;
+  private final Steps steps;
 
-  /** Whether {@link #await} runs, so that an interrupt ends a long search. */
-  private boolean isAwaiting;
+  /** Whether a scan has read all that it will ever return. */
+  private boolean hasEnded;
 
-  /** Whether the last read of {@link #await} has failed for a lost queue. */
-  private boolean isQueueLost;
+  /** Whether the present read also copies large bodies. */
+  private boolean takesLarge;
 
   /** Records that the engine has given, while the heap has no room for them. */
   private @Nullable Scratch filled;
 
-  /** The array for these records, if it was chosen before the read. It can have some already. */
-  private byte @Nullable [] filledArray;
+  /** Whether the engine may have copied some of them to the array already. */
+  private boolean isFilledDirectly;
 
   /** The array that has got the last records. */
   byte[] records = {};
@@ -82,8 +72,14 @@ final class RecordSource {
 
   private int stretchEnd;
 
-  /** Whether {@link #read} has stopped at once, at a record that only {@link #readLarge} takes. */
-  boolean isAtLarge;
+  /** The capacity that the next record needs, if that is why the last step has copied none. */
+  private int needed;
+
+  /** A copy of the records between these indexes, for {@link #takeView}. */
+  private byte[] chunk = {};
+
+  private int chunkBegin;
+  private int chunkEnd;
 
   /** Reads the log. */
   RecordSource(ReadableStore store, long from) {
@@ -106,10 +102,10 @@ final class RecordSource {
       long from) {
     this.store = store;
     this.tail = tail;
-    this.queueId = queueId;
     this.queueTopic = queueId == Message.ANY_QUEUE ? null : topic;
     this.queueTopicBytes = queueTopic == null ? new byte[0] : queueTopic.getBytes(UTF_8);
     this.nextOffset = from;
+    this.steps = new Steps(store, parked, this::step, this::checkAllOpen);
   }
 
   /** Returns whether the last read has a record that was not taken. */
@@ -127,6 +123,20 @@ final class RecordSource {
     }
     next = at + Records.size(records, at);
     return at;
+  }
+
+  /** Moves past the next record, and returns a message that the next read does not change. */
+  MessageView takeView() {
+    int at = next == stretchEnd ? next + Records.PREFIX_BYTES : next;
+    int end = at + Records.size(records, at);
+    if (end > chunkEnd) {
+      end = Math.clamp(at + CHUNK_BYTES, end, size);
+      chunk = Records.copyOf(records, next == stretchEnd ? next : prefix, at, end);
+      chunkBegin = at - Records.PREFIX_BYTES;
+      chunkEnd = end;
+    }
+    take();
+    return new MessageView(chunk, Math.max(prefix - chunkBegin, 0), at - chunkBegin, store.weakly);
   }
 
   /** Returns the offset of the next record, or that at which the next read begins. */
@@ -158,26 +168,13 @@ final class RecordSource {
     return scan != null && scan.options.isReverse();
   }
 
-  /** Whether it waits for a sync that it cannot ask for. */
-  private boolean isDurable() {
-    if (scan != null && scan.options.hasName()) {
-      return !(store instanceof CairnStore);
-    }
-    return scan != null && scan.options.isDurable();
-  }
-
-  /** Whether a scan has read all that it will ever return. */
-  private boolean hasEnded() {
-    return stop == FINISHED;
-  }
-
   List<SkippedRange> skipped() {
     return scan == null ? List.of() : List.copyOf(scan.skipped);
   }
 
   /** Saves an offset of a scan under its name. */
   void commit(long offset) {
-    if (scan == null) {
+    if (scan == null || !scan.options.hasName()) {
       String what = "only a scan with a name can commit; open it with ScanOptions.name";
       throw new CairnException.Failure(Status.INVALID_ARGUMENT, what).toException();
     }
@@ -209,121 +206,109 @@ final class RecordSource {
   }
 
   /**
-   * Reads the next records. Returns whether there are any. A tail waits for their sync.
+   * Reads the next records, in place of the last ones. Returns whether there are any, or {@link
+   * #isAtLarge}.
    *
-   * @param reuses whether they replace the last ones in their array, and include large ones
+   * @param takesLarge whether it copies large bodies, too
    */
-  boolean read(boolean reuses) {
-    boolean found = readWithoutSync(reuses);
-    if (found || isAtLarge || stop != AWAITS_SYNC) {
-      return found;
+  boolean read(Duration limit, boolean takesLarge) {
+    this.takesLarge = takesLarge;
+    long result = hasEnded ? Steps.END : steps.run(limit);
+    if (result != Steps.READ) {
+      // A close also ends a wait.
+      checkAllOpen();
+      hasEnded = result == Steps.END;
     }
-    sync();
-    return readWithoutSync(reuses);
+    return result == Steps.READ;
   }
 
-  private void sync() {
-    if (!Thread.currentThread().isVirtual()) {
-      store.run(Native::storeSyncForTails);
-      return;
-    }
-    try (Wait wait = new Wait(store.callHere(Native::storeSyncForTailsAsync))) {
-      wait.finish();
+  /** Like {@link #read}, for records that are near. It never waits. */
+  boolean readFurther() {
+    windowBytes = MAX_WINDOW_BYTES;
+    return step(Steps.FURTHER, 0) == Steps.READ;
+  }
+
+  private void checkAllOpen() {
+    checkOpen();
+    if (!hasEnded) {
+      store.callHere(opened -> null);
     }
   }
 
-  private boolean readWithoutSync(boolean reuses) {
+  private long step(long leftNanos, int state) {
+    checkOpen();
     if (store.needsLentThread()) {
-      return store.callBriefly(opened -> readWithoutSync(reuses));
+      return store.callBriefly(opened -> step(leftNanos, state));
     }
-    int needed;
-    // One call searches a limited part of the log, so that the store can close meanwhile.
-    do {
-      needed = copy(Scratch.MAX_KEPT_BYTES, reuses);
-      while (needed > 0 && reuses) {
-        needed = copy(needed, true);
-      }
-    } while (size == 0 && needed == 0 && stop == AT_LIMIT && continuesSearch());
-    isAtLarge = needed > 0;
+    long result = copy(leftNanos, state, Scratch.MAX_KEPT_BYTES);
+    while (needed > 0 && takesLarge) {
+      result = copy(leftNanos, state, needed);
+    }
     if (size > 0) {
       growWindow();
     }
-    return size > 0;
+    return result;
   }
 
-  private boolean continuesSearch() {
-    if (Thread.currentThread().isVirtual()) {
-      // Other virtual threads need the carrier.
-      Thread.yield();
-    }
-    return !(isAwaiting && Thread.currentThread().isInterrupted());
+  /** Whether {@link #read} has stopped at once, at a record that only {@link #readLarge} takes. */
+  boolean isAtLarge() {
+    return needed > 0;
   }
 
   private void growWindow() {
     windowBytes = Math.min(2 * windowBytes, MAX_WINDOW_BYTES);
   }
 
-  /** Returns the capacity that the next record needs, if that is why none was copied. */
-  private int copy(int capacity, boolean reuses) {
-    boolean wasFull = size > Scratch.MAX_KEPT_BYTES - MAX_UNUSED_BYTES;
+  /** Takes a step, and returns its result. */
+  private long copy(long leftNanos, int state, int capacity) {
     size = 0;
     next = 0;
     stretchEnd = 0;
-    if (filled == null && hasEnded()) {
-      return 0;
-    }
+    chunkEnd = 0;
+    needed = 0;
     if (scan != null && scan.options.unpacksAll()) {
-      ScanReads.Unpacked unpacked = scan.unpack(nextOffset, windowBytes);
-      records = unpacked.records;
-      size = unpacked.size;
-      nextOffset = unpacked.nextOffset;
-      stop = unpacked.stop;
-      return 0;
+      ScanReads.Unpacked unpacked = scan.unpack(nextOffset, leftNanos, state, windowBytes);
+      records = unpacked.records();
+      size = unpacked.size();
+      nextOffset = unpacked.nextOffset();
+      return unpacked.step();
     }
     if (filled == null) {
-      filledArray = scan == null ? null : arrayAhead(capacity, reuses, wasFull);
-      filled = fill(capacity, reuses);
+      isFilledDirectly = scan != null && records.length == capacity;
+      filled = fill(leftNanos, state, capacity);
     }
     ByteBuffer copied = filled.buffer();
-    int bytes = copied.getInt(8);
+    int bytes = copied.getInt(16);
     if (bytes > 0) {
-      records = filledArray == null ? arrayFor(bytes, reuses) : filledArray;
+      records = isFilledDirectly ? records : arrayFor(bytes);
       // The engine has copied the part between these borders.
-      int directBegin = copied.getInt(20);
-      int directEnd = copied.getInt(24);
+      int directBegin = copied.getInt(24);
+      int directEnd = copied.getInt(28);
       copied.get(HEAD_BYTES, records, 0, directBegin);
       copied.get(HEAD_BYTES + directEnd, records, directEnd, bytes - directEnd);
     }
     size = bytes;
     nextOffset = copied.getLong(0);
-    int needed = copied.getInt(12);
-    stop = copied.getInt(16);
+    needed = copied.getInt(20);
+    long result = copied.getLong(8);
     filled.close();
     filled = null;
-    filledArray = null;
-    return needed;
+    return result;
   }
 
-  /** Returns the array for the next records, or null if their size must be known for that. */
-  private byte @Nullable [] arrayAhead(int capacity, boolean reuses, boolean wasFull) {
-    if (reuses) {
-      return records.length == capacity ? records : null;
+  /** A cursor gets its whole array at once, so that it allocates nothing later. */
+  private byte[] arrayFor(int bytes) {
+    int capacity = filled.capacity();
+    if (records.length >= bytes && records.length <= capacity) {
+      return records;
     }
-    return wasFull ? new byte[capacity] : null;
+    return new byte[takesLarge ? capacity : Math.min(2 * Integer.highestOneBit(bytes), capacity)];
   }
 
-  private byte[] arrayFor(int bytes, boolean reuses) {
-    if (!reuses) {
-      return new byte[bytes];
-    }
-    boolean fits = records.length >= bytes && records.length <= filled.capacity();
-    return fits ? records : new byte[filled.capacity()];
-  }
-
-  private Scratch fill(int capacity, boolean takesLarge) {
+  private Scratch fill(long leftNanos, int state, int capacity) {
     Scratch scratch = Scratch.withCapacity(capacity);
     try {
-      fill(scratch, takesLarge);
+      fill(leftNanos, state, scratch);
       return scratch;
     } catch (Throwable failure) {
       scratch.close();
@@ -331,17 +316,31 @@ final class RecordSource {
     }
   }
 
-  private void fill(Scratch scratch, boolean takesLarge) {
+  private void fill(long leftNanos, int state, Scratch scratch) {
+    long address = scratch.address();
+    int capacity = scratch.capacity();
     long opened = store.enter();
     try {
       if (scan != null) {
-        scan.copy(opened, nextOffset, windowBytes, scratch, takesLarge, filledArray);
+        byte[] array = isFilledDirectly ? records : null;
+        scan.addSkipped(
+            Native.storeScanRecords(
+                opened,
+                scan.request,
+                nextOffset,
+                leftNanos,
+                state,
+                windowBytes,
+                address,
+                capacity,
+                takesLarge,
+                array));
         return;
       }
       long pointer = tail.enter();
       try {
         Native.tailCopyRecords(
-            pointer, windowBytes, scratch.address(), scratch.capacity(), takesLarge);
+            pointer, leftNanos, state, windowBytes, address, capacity, takesLarge);
       } finally {
         tail.leave();
       }
@@ -350,113 +349,16 @@ final class RecordSource {
     }
   }
 
-  /** Reads the next messages as a batch, which leaves large bodies in their files. */
-  MessageBatch readLarge() {
-    MessageBatch batch;
-    if (scan != null) {
-      batch = scan.batch(nextOffset, windowBytes);
-    } else {
-      NativeHandle.Call<byte[]> next = pointer -> Native.tailNext(pointer, windowBytes);
-      batch = store.callBriefly(opened -> MessageBatch.take(tail.call(next)));
-    }
+  /** Reads the next messages, and leaves large bodies in their files. */
+  List<MessageView> readLarge() {
+    NativeHandle.Call<byte[]> next =
+        opened ->
+            scan != null
+                ? Native.storeScanBatch(opened, scan.request, nextOffset, windowBytes)
+                : tail.call(pointer -> Native.tailNext(pointer, windowBytes));
+    List<MessageView> messages = new ArrayList<>();
+    nextOffset = MessageBatch.takeApart(store.callBriefly(next), messages).nextOffset();
     growWindow();
-    nextOffset = batch.nextOffset();
-    return batch;
-  }
-
-  /** Waits until {@code reads} finds a message. Returns false if the time runs out. */
-  boolean await(Duration limit, BooleanSupplier reads) {
-    if (!Waiting.waits(limit)) {
-      return reads.getAsBoolean();
-    }
-    checkMayWait(limit);
-    isAwaiting = true;
-    try {
-      return unlessQueueIsLost(reads) || !isSearchInterrupted() && waitAtEnd(limit, reads);
-    } finally {
-      isAwaiting = false;
-    }
-  }
-
-  /** Call this after a read without a message. */
-  private boolean isSearchInterrupted() {
-    return stop == AT_LIMIT && !isQueueLost;
-  }
-
-  private boolean waitAtEnd(Duration limit, BooleanSupplier reads) {
-    if (scan == null) {
-      return waitFor(limit, reads);
-    }
-    boolean[] found = {false};
-    waitFor(limit, () -> (found[0] = reads.getAsBoolean()) || hasEnded());
-    return found[0];
-  }
-
-  private boolean waitFor(Duration limit, BooleanSupplier reads) {
-    if (hasEnded()) {
-      return false;
-    }
-    Boolean found =
-        Waiting.parks(limit)
-            ? Parking.until(store, parked, limit, wait -> readOrWait(reads, wait))
-            : Waiting.inSlices(limit, milliseconds -> slice(milliseconds, reads) ? true : null);
-    // The last read reports a queue that is still lost.
-    return found != null || isQueueLost && reads.getAsBoolean();
-  }
-
-  private boolean slice(long milliseconds, BooleanSupplier reads) {
-    return unlessQueueIsLost(() -> waitAndRead(milliseconds, reads));
-  }
-
-  private @Nullable Boolean readOrWait(BooleanSupplier reads, LongConsumer wait) {
-    // Only a slice with time left logs that the tail waits for a lost queue.
-    if (unlessQueueIsLost(reads) || isQueueLost && slice(1, reads)) {
-      return true;
-    }
-    wait.accept(store.callBriefly(this::beginWait));
-    return null;
-  }
-
-  /** Returns the handle of a {@link Wait} for the next record. */
-  private long beginWait(long opened) {
-    if (isDurable()) {
-      return Native.storeWaitForDurableScanAsync(opened, nextOffset);
-    }
-    if (tail == null) {
-      return Native.storeWaitReadableAsync(opened, nextOffset);
-    }
-    return queueTopic == null
-        ? Native.storeWaitForTailAsync(opened, nextOffset)
-        : Native.storeWaitMessageAsync(opened, queueTopicBytes, queueId, nextOffset);
-  }
-
-  /** Returns false in place of the failure, if a writer must build the queue again. */
-  private boolean unlessQueueIsLost(BooleanSupplier reads) {
-    isQueueLost = false;
-    try {
-      return reads.getAsBoolean();
-    } catch (CorruptionException failure) {
-      isQueueLost = tail != null && tail.callHere(Native::tailIsQueueLost);
-      if (!isQueueLost) {
-        throw failure;
-      }
-      return false;
-    }
-  }
-
-  private boolean waitAndRead(long milliseconds, BooleanSupplier reads) {
-    if (isDurable()) {
-      store.callBriefly(opened -> Native.storeWaitForDurableScan(opened, nextOffset, milliseconds));
-    } else if (tail == null) {
-      store.isReadable(nextOffset, milliseconds);
-    } else {
-      store.callBriefly(opened -> tail.call(pointer -> waitForTail(pointer, milliseconds)));
-    }
-    return reads.getAsBoolean();
-  }
-
-  private static Void waitForTail(long tail, long milliseconds) {
-    Native.tailWait(tail, milliseconds);
-    return null;
+    return messages;
   }
 }

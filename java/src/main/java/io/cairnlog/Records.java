@@ -81,11 +81,15 @@ final class Records {
 
   /** Returns a stretch that has only one whole record of another one. */
   static byte[] copyOf(byte[] records, int prefix, int at) {
-    int size = size(records, at);
-    byte[] copy = Arrays.copyOfRange(records, at - PREFIX_BYTES, at + size);
+    return copyOf(records, prefix, at, at + size(records, at));
+  }
+
+  /** Copies all from a record to an index, after a new prefix for the rest of its stretch. */
+  static byte[] copyOf(byte[] records, int prefix, int at, int end) {
+    byte[] copy = Arrays.copyOfRange(records, at - PREFIX_BYTES, end);
     LONG.set(copy, FILE, file(records, prefix));
     INT.set(copy, INDEX_IN_FILE, indexInFile(records, prefix, at));
-    INT.set(copy, STRETCH_SIZE, size);
+    INT.set(copy, STRETCH_SIZE, Math.min(end, stretchEnd(records, prefix)) - at);
     return copy;
   }
 

@@ -13,7 +13,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
  */
 final class ScanReads {
   private final ReadableStore store;
-  private final byte[] request;
+  final byte[] request;
   final ScanOptions options;
   final List<SkippedRange> skipped = new ArrayList<>();
   private final AtomicBoolean isClosed = new AtomicBoolean();
@@ -26,7 +26,10 @@ final class ScanReads {
 
   /** Checks the options, and returns the physical offset at which the scan begins. */
   long start() {
-    return store.callBriefly(opened -> Native.storeScanStart(opened, request));
+    NativeHandle.Call<Long> start = opened -> Native.storeScanStart(opened, request);
+    // To save a name needs syncs, and so can the durable end of a log whose writer has died.
+    boolean maySync = options.hasName() || options.isDurable();
+    return maySync ? store.call(start) : store.callBriefly(start);
   }
 
   void commit(long offset) {
@@ -52,59 +55,29 @@ final class ScanReads {
     }
   }
 
-  /**
-   * Copies the records from an offset on to scratch memory.
-   *
-   * @param array the array that will get them, or null. A part of them can go there directly
-   */
-  void copy(
-      long opened,
-      long from,
-      int windowBytes,
-      Scratch scratch,
-      boolean takesLarge,
-      byte @Nullable [] array) {
-    long address = scratch.address();
-    long[] borders =
-        Native.storeScanRecords(
-            opened, request, from, windowBytes, address, scratch.capacity(), takesLarge, array);
+  /** Adds the ranges that have these borders. */
+  void addSkipped(long @Nullable [] borders) {
     for (int index = 0; borders != null && index < borders.length; index += 2) {
       skipped.add(new SkippedRange(borders[index], borders[index + 1]));
     }
   }
 
-  /** The records of a scan that unpacks: their size in the array, and where and why it stopped. */
-  static final class Unpacked {
-    final byte[] records;
-    final int size;
-    final long nextOffset;
-    final int stop;
-
-    private Unpacked(byte[] records, int size, long nextOffset, int stop) {
-      this.records = records;
-      this.size = size;
-      this.nextOffset = nextOffset;
-      this.stop = stop;
-    }
-  }
+  /** The records of a scan that unpacks, their size in the array, and the result of its step. */
+  record Unpacked(byte[] records, int size, long nextOffset, long step) {}
 
   /** Unpacks the records from an offset on, with all their bodies. See scans.rs. */
-  Unpacked unpack(long from, int windowBytes) {
+  Unpacked unpack(long from, long leftNanos, int state, int windowBytes) {
     byte[] records =
-        store.callBriefly(opened -> Native.storeScanUnpacked(opened, request, from, windowBytes));
+        store.callHere(
+            opened ->
+                Native.storeScanUnpacked(opened, request, from, leftNanos, state, windowBytes));
     ByteBuffer rest = Wire.reader(records);
     int size = rest.getInt(records.length - Integer.BYTES);
     rest.position(size);
-    while (rest.remaining() > Long.BYTES + 2 * Integer.BYTES) {
+    while (rest.remaining() > 2 * Long.BYTES + Integer.BYTES) {
       skipped.add(new SkippedRange(rest.getLong(), rest.getLong()));
     }
-    return new Unpacked(records, size, rest.getLong(), rest.getInt());
-  }
-
-  /** Reads the messages from an offset on, and leaves large bodies in their files. */
-  MessageBatch batch(long from, int windowBytes) {
-    return store.callBriefly(
-        opened -> MessageBatch.take(Native.storeScanBatch(opened, request, from, windowBytes)));
+    return new Unpacked(records, size, rest.getLong(), rest.getLong());
   }
 
   void checkMayWait(Duration limit) {

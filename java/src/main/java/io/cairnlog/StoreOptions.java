@@ -434,7 +434,8 @@ public final class StoreOptions {
 
     /**
      * Lets a tail fail with {@code OFFSET_OUT_OF_RANGE} if messages that it has not returned are
-     * gone. With {@code false} it continues with the oldest one that is left. Default true.
+     * gone, or if it begins after the end of its queue. With {@code false} it continues with the
+     * oldest one that is left, or begins at the end of a queue that is not empty. Default true.
      */
     public Builder strictTail(boolean value) {
       return set("strict_tail", value);

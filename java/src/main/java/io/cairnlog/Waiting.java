@@ -7,7 +7,7 @@ import java.time.Duration;
  * closed or that it was interrupted. So no thread stays in the engine for longer than a slice.
  */
 final class Waiting {
-  private static final long MAX_SLICE_MS = 100;
+  static final long MAX_SLICE_MS = 100;
   private static final long NANOS_PER_MS = 1_000_000;
   /**
    * The longest limit, about 146 years. {@link System#nanoTime} cannot measure longer ones, so they

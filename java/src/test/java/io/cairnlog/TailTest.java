@@ -34,25 +34,6 @@ class TailTest extends StoreTestCase {
   }
 
   @Test
-  void aTailWaitsUntilAWriterBuildsItsLostQueueAgain() throws Exception {
-    try (CairnStore store = openSmall()) {
-      append(store, 0, 3);
-    }
-    Files.delete(directory.resolve("consumequeue/" + TOPIC + "/0/" + "0".repeat(20)));
-    try (StoreReader reader = CairnStore.openReader(directory);
-        MessageTail tail = reader.tail(TOPIC, 0, 0, Filter.all())) {
-      refused(Status.CORRUPTION, tail::hasNext);
-      refused(Status.CORRUPTION, () -> tail.next(Duration.ofMillis(20)));
-      CompletableFuture<Void> writer =
-          CompletableFuture.runAsync(
-              () -> openSmall().close(),
-              CompletableFuture.delayedExecutor(300, TimeUnit.MILLISECONDS));
-      assertEquals("m0", tail.next(LONG).orElseThrow().text());
-      get(writer);
-    }
-  }
-
-  @Test
   void aTailFollowsAndKnowsWhereItIs() throws Exception {
     try (CairnStore store = openSmall();
         MessageTail tail = store.tail(TOPIC, 0, 0, Filter.all())) {

@@ -47,6 +47,28 @@ class VirtualWaitsTest extends StoreTestCase {
     }
   }
 
+  @Test
+  void onlyAScanThatSavesANameLeavesTheCarrier() throws Exception {
+    VirtualThreads.runProgram(OpensScans.class, directory);
+  }
+
+  static final class OpensScans {
+    public static void main(String[] arguments) throws Exception {
+      try (CairnStore store = CairnStore.open(Path.of(arguments[0]), small().build())) {
+        ScanOptions options = ScanOptions.defaults();
+        ThreadFactory virtual = Thread.ofVirtual().factory();
+        get(new Running<>(virtual, () -> store.scan(options)));
+        assertEquals(0, lentThreads());
+        Callable<Long> opensName =
+            () -> {
+              store.scan(options.name("uplink"));
+              return lentThreads();
+            };
+        assertEquals(1, get(new Running<>(virtual, opensName)));
+      }
+    }
+  }
+
   private static long lentThreads() {
     return Thread.getAllStackTraces().keySet().stream()
         .filter(thread -> thread.getName().equals("cairnlog-wait"))

@@ -1,17 +1,16 @@
 //! Lets async tasks wait for data that another process writes.
 //!
 //! The other process cannot wake them. So one thread looks for all tasks, at the same intervals as
-//! [`WatchedStore::wait`]. It ends soon after the last wait is over.
+//! [`WatchedLog::wait`]. It ends soon after the last wait is over.
 
 use std::fmt;
 use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use cairnlog_log::internals::{LEAST_PAUSE, MAX_PAUSE, ScanEnd};
-
-use super::WatchedStore;
-use super::wait::WaitFuture;
+use super::WatchedLog;
+use super::waits::{LEAST_PAUSE, MAX_PAUSE};
+use crate::commit_log::ScanEnd;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::watermark::Watermark;
 use crate::sys::sync::{Condvar, Mutex};
@@ -27,14 +26,14 @@ const QUIET: Duration = Duration::from_secs(1);
 
 /// The waiting tasks, and the thread that looks for them.
 #[derive(Debug, Default)]
-pub(super) struct TailPoller {
+pub(super) struct Poller {
     state: Mutex<State>,
     added: Condvar,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    awaited: Vec<Awaited>,
+    tasks: Vec<WaitingTask>,
     /// The current polling interval.
     pause: Duration,
     /// Whether the thread looks.
@@ -65,40 +64,35 @@ impl PollerThread {
 
 /// The wait of one task, which is over when `mark` moves to 1. Only the task keeps `mark` alive, so
 /// that the thread notices when the task gives up.
-struct Awaited {
+struct WaitingTask {
     mark: Weak<Watermark>,
     is_there: Box<dyn Fn() -> bool + Send>,
 }
 
-impl fmt::Debug for Awaited {
+impl fmt::Debug for WaitingTask {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Awaited").field("mark", &self.mark).finish_non_exhaustive()
+        f.debug_struct("WaitingTask").field("mark", &self.mark).finish_non_exhaustive()
     }
 }
 
-impl WatchedStore {
-    /// Waits until `is_there` returns true or the reader is closed.
-    pub(crate) fn wait_async(
+impl WatchedLog {
+    /// Returns a mark that moves to 1 when `is_there` returns true. Closing the reader closes it.
+    pub fn mark_when(
         self: &Arc<Self>,
-        is_there: impl Fn() -> bool + Send + 'static,
-    ) -> Result<WaitFuture> {
-        self.wait_boxed(Box::new(is_there))
-    }
-
-    /// This is not generic, so that it is compiled once.
-    fn wait_boxed(self: &Arc<Self>, is_there: Box<dyn Fn() -> bool + Send>) -> Result<WaitFuture> {
+        is_there: Box<dyn Fn() -> bool + Send>,
+    ) -> Result<Arc<Watermark>> {
         let mark = Arc::<Watermark>::default();
         if is_there() {
             mark.advance(1);
-            return Ok(WaitFuture::new(mark, 1));
+            return Ok(mark);
         }
-        let awaited = Awaited { mark: Arc::downgrade(&mark), is_there };
+        let task = WaitingTask { mark: Arc::downgrade(&mark), is_there };
         let mut state = self.poller.state.lock();
         if self.is_closed() {
             mark.close();
-            return Ok(WaitFuture::new(mark, 1));
+            return Ok(mark);
         }
-        state.awaited.push(awaited);
+        state.tasks.push(task);
         state.pause = LEAST_PAUSE;
         if !state.looks || !state.thread.as_ref().is_some_and(PollerThread::is_here) {
             if let Some(ended) = state.thread.take() {
@@ -116,19 +110,11 @@ impl WatchedStore {
         }
         drop(state);
         self.poller.added.notify_one();
-        Ok(WaitFuture::new(mark, 1))
-    }
-
-    /// Waits until the log can be read past `position`, or can no longer be followed.
-    pub(crate) fn wait_readable_async(self: &Arc<Self>, position: u64) -> Result<WaitFuture> {
-        let watched = Arc::clone(self);
-        self.wait_async(move || {
-            watched.log.committed().get() > position || watched.check().is_err()
-        })
+        Ok(mark)
     }
 
     /// Waits until the thread has ended, after the reader was closed.
-    pub(crate) fn join_poller(&self) {
+    pub fn join_poller(&self) {
         self.poller.added.notify_one();
         let thread = self.poller.state.lock().thread.take();
         if let Some(thread) = thread {
@@ -153,18 +139,18 @@ impl WatchedStore {
                 changed_at = begin;
             }
             let checks = begin - changed_at < QUIET || begin - checked_at >= QUIET;
-            let mut awaited = std::mem::take(&mut self.poller.state.lock().awaited);
+            let mut tasks = std::mem::take(&mut self.poller.state.lock().tasks);
             if checks || self.is_closed() {
                 checked_at = begin;
-                awaited.retain(|awaited| !self.is_over(awaited));
+                tasks.retain(|task| !self.is_over(task));
             } else {
-                awaited.retain(|awaited| awaited.mark.strong_count() > 0);
+                tasks.retain(|task| task.mark.strong_count() > 0);
             }
             // With many tasks one look takes long, so the rest grows with it.
             thread::sleep(begin.elapsed() * REST);
             let mut state = self.poller.state.lock();
-            state.awaited.append(&mut awaited);
-            if state.awaited.is_empty() && (state.pause == MAX_PAUSE || self.is_closed()) {
+            state.tasks.append(&mut tasks);
+            if state.tasks.is_empty() && (state.pause == MAX_PAUSE || self.is_closed()) {
                 state.looks = false;
                 return;
             }
@@ -183,13 +169,13 @@ impl WatchedStore {
 
     /// Whether this wait is over. If the data is there or the reader is closed, this wakes the
     /// task.
-    fn is_over(&self, awaited: &Awaited) -> bool {
-        let Some(mark) = awaited.mark.upgrade() else {
+    fn is_over(&self, task: &WaitingTask) -> bool {
+        let Some(mark) = task.mark.upgrade() else {
             return true;
         };
         if self.is_closed() {
             mark.close();
-        } else if (awaited.is_there)() {
+        } else if (task.is_there)() {
             mark.advance(1);
         } else {
             return false;

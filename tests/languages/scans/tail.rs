@@ -1,0 +1,123 @@
+//! Runs the tails of `test_tails.py`. The arguments are a word, and the options.
+#![allow(clippy::print_stdout, reason = "the test reads the output")]
+
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use cairnlog::bindings::StoreHandle;
+use cairnlog::{
+    Filter, Message, PhysicalOffset, QueueOffset, Result, Scan, ScanOptions, Store, StoreOptions,
+    Tail,
+};
+
+struct Row {
+    store: Arc<StoreHandle>,
+    leader: Option<Store>,
+    tail: Option<Tail>,
+    scan: Option<Scan>,
+    later: Option<JoinHandle<Result<()>>>,
+}
+
+fn options(is_shared: bool) -> Result<StoreOptions> {
+    let mut options = StoreOptions::default().with(|it| it.shared = is_shared);
+    for option in std::env::args().skip(2) {
+        let (name, value) = option.split_once('=').unwrap_or_default();
+        options.set(name, value)?;
+    }
+    Ok(options)
+}
+
+fn append(store: &StoreHandle, topic: &str, bytes: usize) -> Result<()> {
+    store.writer()?.append(&Message::new(topic, &vec![0; bytes])).map(drop)
+}
+
+fn later(store: &StoreHandle, what: &str) -> Result<()> {
+    thread::sleep(Duration::from_millis(50));
+    match what {
+        "append" => append(store, "t", 1),
+        "close" => store.close(),
+        _ => Store::open(store.path(), &options(false)?)?.close(),
+    }
+}
+
+impl Row {
+    fn open(verb: &str, path: &str) -> Result<Self> {
+        let options = options(verb == "client")?;
+        let leader = options.shared.then(|| Store::open(path, &options)).transpose()?;
+        let store = Arc::new(match verb {
+            "reader" => StoreHandle::Reader(Store::open_reader(path, &options)?),
+            _ => StoreHandle::Store(Store::open(path, &options)?),
+        });
+        Ok(Self { store, leader, tail: None, scan: None, later: None })
+    }
+
+    fn begin(&mut self, kind: &str, from: u64) -> Result<()> {
+        (self.tail, self.scan) = (None, None);
+        let (store, all) = (&self.store, Filter::all());
+        match kind {
+            "queue" => self.tail = Some(store.tail("t", 0, QueueOffset::new(from), all)?),
+            "topic" => self.scan = Some(store.follow("t", PhysicalOffset::new(from), all)?),
+            _ => self.scan = Some(store.scan_with(&ScanOptions::new().topic("t").name("uplink"))?),
+        }
+        Ok(())
+    }
+
+    fn next(&mut self, max: usize, timeout: Duration) -> Result<String> {
+        let found = match (&mut self.tail, &mut self.scan) {
+            (Some(tail), _) => tail.next_many(max, timeout)?,
+            (_, Some(scan)) => scan.next_many(max, timeout)?,
+            _ => Vec::new(),
+        };
+        let offsets = found.iter().map(|message| message.queue_offset().to_string());
+        Ok(std::iter::once("got".to_owned()).chain(offsets).collect::<Vec<_>>().join(" "))
+    }
+
+    fn take(&mut self, [verb, first, second]: [&str; 3]) -> Result<String> {
+        let store = Arc::clone(&self.store);
+        match verb {
+            "queue" | "topic" | "named" => self.begin(verb, first.parse().unwrap_or(0))?,
+            "next" => {
+                let timeout = Duration::from_millis(second.parse().unwrap_or(0));
+                return self.next(first.parse().unwrap_or(0), timeout);
+            }
+            "commit" => self.scan.iter().try_for_each(Scan::commit)?,
+            "append" => append(&store, first, second.parse().unwrap_or(0))?,
+            "flush" => store.writer()?.flush()?,
+            "durable" => {
+                let is_durable = store.writer()?.durable_offset() == store.max_offset();
+                return Ok(if is_durable { "yes" } else { "no" }.to_owned());
+            }
+            "remove" => drop(store.writer()?.remove_before(store.max_offset())?),
+            "close" => store.close()?,
+            "later" => {
+                let what = first.to_owned();
+                self.later = Some(thread::spawn(move || later(&store, &what)));
+            }
+            "end" => {
+                self.later.take().and_then(|later| later.join().ok()).transpose()?;
+                store.close()?;
+                self.leader.iter().try_for_each(Store::close)?;
+            }
+            _ => {}
+        }
+        Ok("ok".to_owned())
+    }
+}
+
+fn main() -> std::result::Result<(), Box<dyn std::error::Error>> {
+    let mut row = None;
+    for line in std::io::stdin().lines() {
+        let line = line?;
+        let words: [&str; 3] =
+            line.split(' ').collect::<Vec<_>>().try_into().map_err(|_| "not a step")?;
+        if let [verb @ ("open" | "client" | "reader"), path, _] = words {
+            row = Some(Row::open(verb, path)?);
+        }
+        match row.as_mut().ok_or("no store is open")?.take(words) {
+            Ok(answer) => println!("{answer}"),
+            Err(error) => println!("error {}", error.status().name()),
+        }
+    }
+    Ok(())
+}
