@@ -6,6 +6,7 @@ use cairnlog::{
 };
 
 use crate::skipped::Skipped;
+use crate::steps::Inherited;
 use crate::store::StoreHandle;
 
 /// Begins a scan. A name that no topic can have is no error, and selects no message.
@@ -56,13 +57,24 @@ impl RequestedScan {
         }
         Ok(scan)
     }
+
+    fn begin_again(&mut self) -> Result<()> {
+        self.scan = self.continued_at(self.scan.offset())?;
+        self.lacks_key = false;
+        Ok(())
+    }
+}
+
+impl Inherited for RequestedScan {
+    fn inherit(&mut self, _store: &ReadableStore) -> Result<()> {
+        self.begin_again()
+    }
 }
 
 impl Source for RequestedScan {
     fn step(&mut self, call: &mut Call, window_bytes: usize, sink: ReadInto<'_>) -> Result<Step> {
         if self.lacks_key {
-            self.scan = self.continued_at(self.scan.offset())?;
-            self.lacks_key = false;
+            self.begin_again()?;
         }
         let known = self.scan.skipped().len();
         let step = self.scan.step(call, window_bytes, sink);

@@ -4,7 +4,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use cairnlog::bindings::{self, ReadAhead, Source, Step};
+use cairnlog::bindings::{self, Origin, ReadAhead, Source, Step};
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 
@@ -79,6 +79,12 @@ impl Call {
     }
 }
 
+/// A source that a forked child can continue, if it can use the store.
+pub(crate) trait Inherited: Source {
+    /// The child of a process in a shared store has joined it, and so reads through new handles.
+    fn inherit(&mut self, store: &cairnlog::ReadableStore) -> cairnlog::Result<()>;
+}
+
 /// A scan or a tail that threads and tasks share. It is not locked during a wait.
 pub(crate) struct SharedReader<S> {
     /// `None` if it was closed.
@@ -92,15 +98,17 @@ struct State<S> {
     reader: ReadAhead<S>,
     /// When an event loop has begun to take messages without a pause.
     slice_begin: Option<Instant>,
+    origin: Origin,
 }
 
-impl<S: Source> SharedReader<S> {
+impl<S: Inherited> SharedReader<S> {
     pub(crate) fn new(
         store: &Bound<'_, ReadableStore>,
         source: S,
         was_closed: &'static str,
     ) -> Self {
-        let state = State { reader: ReadAhead::new(source), slice_begin: None };
+        let state =
+            State { reader: ReadAhead::new(source), slice_begin: None, origin: Origin::here() };
         Self { state: Mutex::new(Some(state)), store: store.clone().unbind(), was_closed }
     }
 
@@ -114,10 +122,35 @@ impl<S: Source> SharedReader<S> {
         py: Python<'_>,
         act: impl FnOnce(&mut ReadAhead<S>) -> cairnlog::Result<T> + Send,
     ) -> PyResult<T> {
+        self.with_state(py, |state| act(&mut state.reader))
+    }
+
+    /// Like [`Self::with`], for a step.
+    fn with_open_store(
+        &self,
+        py: Python<'_>,
+        step: impl FnOnce(&mut ReadAhead<S>) -> cairnlog::Result<Step> + Send,
+    ) -> PyResult<Step> {
+        let store = self.store.get();
+        store.check_open(py)?;
+        self.with_state(py, |State { reader, origin, .. }| {
+            if origin.is_parent() {
+                reader.source.inherit(store.opened())?;
+                *origin = Origin::here();
+            }
+            step(reader)
+        })
+    }
+
+    fn with_state<T: Send>(
+        &self,
+        py: Python<'_>,
+        act: impl FnOnce(&mut State<S>) -> cairnlog::Result<T> + Send,
+    ) -> PyResult<T> {
         let acted = blocking::run(py, || {
             self.lock().as_mut().map(|state| {
                 state.slice_begin = None;
-                act(&mut state.reader)
+                act(state)
             })
         })?;
         acted.ok_or_else(|| closed(py, self.was_closed))?.or_raise(py)
@@ -161,10 +194,7 @@ impl<S: Source> SharedReader<S> {
                  dyn FnMut(&mut ReadAhead<S>, &mut bindings::Call) -> cairnlog::Result<Step> + Send
              ),
     ) -> PyResult<bool> {
-        let mut step = |call: &mut bindings::Call| {
-            self.store.get().check_open(py)?;
-            self.with(py, |reader| step(reader, call))
-        };
+        let mut step = |call: &mut _| self.with_open_store(py, |reader| step(reader, call));
         run(py, timeout, &mut step, &|| self.check_open(py))
     }
 
@@ -208,7 +238,7 @@ impl<S: Source> SharedReader<S> {
         is_single: bool,
         take: impl FnOnce(&mut ReadAhead<S>) -> Option<T>,
     ) -> PyResult<Option<T>> {
-        let taken = self.if_free(py, |State { reader, slice_begin }| {
+        let taken = self.if_free(py, |State { reader, slice_begin, .. }| {
             let checks = !is_single || reader.count().is_multiple_of(TAKEN_PER_CHECK);
             if checks && slice_begin.get_or_insert_with(Instant::now).elapsed() > TIME_SLICE {
                 return None;
@@ -240,9 +270,9 @@ impl<S: Source> SharedReader<S> {
         wanted: usize,
         is_brief: bool,
     ) -> PyResult<Py<PyAny>> {
-        let store = self.store.get();
-        store.check_open(py)?;
-        call.step(py, store, |call| self.with(py, |reader| reader.fill(call, wanted, !is_brief)))
+        call.step(py, self.store.get(), |call| {
+            self.with_open_store(py, |reader| reader.fill(call, wanted, !is_brief))
+        })
     }
 
     /// Drops the messages that were read ahead, and releases the name of a scan.

@@ -7,7 +7,7 @@ use cairnlog::bindings::{ReadAhead, TopicTail};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
-use crate::steps::{Call, SharedReader, take_many};
+use crate::steps::{Call, Inherited, SharedReader, take_many};
 use crate::store::ReadableStore;
 use crate::time::{self, Timeout};
 use crate::view::MessageView;
@@ -25,6 +25,12 @@ pub(crate) struct Tail {
     filter: Filter,
     timeout: Option<Duration>,
     reader: SharedReader<TopicTail>,
+}
+
+impl Inherited for TopicTail {
+    fn inherit(&mut self, store: &cairnlog::ReadableStore) -> cairnlog::Result<()> {
+        store.inherit_tail(self)
+    }
 }
 
 impl Tail {

@@ -141,40 +141,6 @@ def test_an_idle_reader_lets_go_of_deleted_files(open_store, directory):
         assert not deleted()
 
 
-def first_of_tail(directory, queue_id, timeout):
-    with Store.open_reader(directory) as reader:
-        return reader.tail("t", queue_id).next_message(timeout).text()
-
-
-def first_of_async_tail(directory, queue_id, timeout):
-    async def follow():
-        async with await AsyncStoreReader.open(directory) as reader:
-            return (await reader.tail("t", queue_id).next_message(timeout)).text()
-
-    return asyncio.run(follow())
-
-
-@pytest.mark.parametrize("follow", [first_of_tail, first_of_async_tail])
-@pytest.mark.parametrize("queue_id", [3, None])
-@pytest.mark.parametrize("loses_all", [True, False])
-def test_a_tail_waits_for_lost_queues(open_store, directory, caplog, follow, queue_id, loses_all):
-    with open_store(consume_queue_file_size_bytes=40) as store:
-        for number in range(5):
-            append(store, b"%d" % number)
-    if loses_all:
-        shutil.rmtree(directory / "consumequeue")
-    else:
-        min((directory / "consumequeue/t/3").iterdir()).unlink()
-    with ThreadPoolExecutor() as pool:
-        first = pool.submit(follow, directory, queue_id, LONG)
-        wait_until(lambda: "a tail waits until a writer" in caplog.text or first.done())
-        for timeout in 0, 0.05:
-            with pytest.raises(cairnlog.CorruptionError):
-                follow(directory, queue_id, timeout)
-        open_store().close()
-        assert first.result() == "0"
-
-
 def test_an_older_copy_of_an_index_file_hides_no_key(open_store, directory):
     def append_ten():
         with open_store(max_hash_slot_num=10, max_index_num=16) as store:

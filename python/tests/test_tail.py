@@ -1,4 +1,5 @@
-"""Tails of a queue: iteration, several threads, and closing."""
+"""Tails of a queue: iteration, several threads, and closing. The table in tests/languages/scans
+has the rules that all languages share."""
 
 import contextlib
 import gc
@@ -14,7 +15,16 @@ import pytest
 
 import cairnlog
 from cairnlog import Filter, Store
-from conftest import LONG, NEVER, OpenStore, mapped_files, settle, take_turns, wait_until
+from conftest import (
+    LONG,
+    NEVER,
+    OpenStore,
+    mapped_files,
+    run_program,
+    settle,
+    take_turns,
+    wait_until,
+)
 
 
 def test_a_tail_gives_what_is_there_and_what_comes(store: Store) -> None:
@@ -258,3 +268,46 @@ def test_a_tail_resumes_in_a_light_queue(open_store: OpenStore, directory: Path)
     tail = open_store().tail("%LMQ%a", 0, 0, timeout=LONG)
     assert next(tail).text() == "0"
     assert tail.offset == 1
+
+
+def test_the_tail_of_results_skips_and_asks_for_no_sync(open_store: OpenStore) -> None:
+    store = open_store(flush_interval_ms=3_600_000, segment_size_bytes="64K")
+    tail = store._own_tail("orders", 0, 0)
+    for _ in range(60):
+        store.append("orders", bytes(4000))
+    store.flush()
+    store.remove_before(store.max_offset)
+    store.append("orders", "last")
+    *_, last = iter(lambda: tail.next_message(0), None)
+    assert last.text() == "last"
+    assert store.positions().durable_offset < store.max_offset
+
+
+def test_follow_needs_an_offset(store: Store) -> None:
+    for arguments in (), (None,):
+        with pytest.raises(cairnlog.InvalidArgumentError, match=r"0 for .* max_offset"):
+            store.follow(*arguments, topic="orders")
+
+
+FORKS = """
+import cairnlog, os, sys
+store = cairnlog.Store.open(sys.argv[1], segment_size_bytes="1M", shared=sys.argv[2] == "shared")
+tails = [store.tail("orders"), store.tail("orders", 0), store.follow(0), store.scan(name="uplink")]
+if os.fork() == 0:
+    for tail in tails:
+        try:
+            if sys.argv[2] == "shared":
+                store.append("orders", "new")
+            print(tail.next_message(0.01).text(), flush=True)
+        except cairnlog.ForkedError:
+            print("refused", flush=True)
+    os._exit(0)
+os.wait()
+"""
+
+
+@pytest.mark.parametrize(("kind", "expected"), [("shared", "new"), ("exclusive", "refused")])
+def test_a_forked_child_continues_only_in_a_shared_store(
+    directory: Path, kind: str, expected: str
+) -> None:
+    assert run_program(FORKS, directory, kind).stdout.split() == [expected] * 4

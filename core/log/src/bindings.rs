@@ -8,7 +8,7 @@ pub use crate::files::codec::batch_place::note_place;
 pub use crate::files::codec::kept::Buffer;
 
 // Reads a scan or a tail in steps, and waits between them.
-pub use crate::commit_log::{BorrowedMessage, ReadAhead, ReadInto, Source, Stretch, Taken};
+pub use crate::commit_log::{BorrowedMessage, ReadAhead, ReadInto, Source, Taken};
 pub use crate::runtime::step::{Call, Step};
 pub use crate::runtime::wait::Wait;
 

@@ -64,6 +64,14 @@ impl ReadableStore {
         Tail::begin(queues, TailRules::default(), (topic, queue_id), from, Filter::all())
     }
 
+    /// Lets a forked child continue a tail of its parent. Fails unless it can use the store.
+    #[doc(hidden)]
+    pub fn inherit_tail(&self, tail: &mut TopicTail) -> Result<()> {
+        self.check()?;
+        tail.use_queues(&self.any_queues()?, self.syncing_end().as_ref());
+        Ok(())
+    }
+
     /// A step of [`Self::wait_message`]. [`Step::Read`] says that the message is there.
     #[doc(hidden)]
     pub fn step_to_message(

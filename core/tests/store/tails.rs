@@ -33,6 +33,7 @@ in_each_role!(
     a_tail_that_begins_after_the_end_of_its_queue_fails,
     a_named_scan_that_does_not_wait_ends_beside_a_writer,
     a_named_scan_returns_each_message_that_was_flushed_before_its_call,
+    a_named_scan_ends_for_good_before_unwanted_messages_that_are_not_durable,
     a_close_fails_a_read_that_has_messages_left,
     a_close_ends_a_wait_at_the_end_without_an_error,
     a_tail_of_all_queues_keeps_the_order_of_the_log,
@@ -427,38 +428,52 @@ fn a_tail_that_begins_after_the_end_of_its_queue_fails() {
 }
 
 fn a_named_scan_that_does_not_wait_ends_beside_a_writer() {
-    // The second writer also syncs by itself, so the scan never reaches the durable end.
-    for flushes in [false, true] {
-        let directory = tempfile::tempdir().unwrap();
-        let store = open(directory.path(), &[]);
-        (0..3).for_each(|_| _ = append(&store, "t", "a"));
-        let mut scan = store.scan_with(&ScanOptions::new().name("export")).unwrap();
-        for expected in [3, 6] {
-            let syncs = store.leader().stats().syncs;
-            let write = |_: &_| {
-                append(&store, "t", "a");
-                flushes.then(|| store.flush().unwrap());
-                append(&store, "t", "a");
-            };
-            assert_eq!(scan.by_ref().take(99).inspect(write).count(), expected);
-            assert!(flushes || store.leader().stats().syncs == syncs + 1);
-            if flushes {
-                break;
-            }
-        }
-        assert!(scan.next_timeout(LONG).unwrap().is_some());
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path(), &[]);
+    (0..3).for_each(|_| _ = append(&store, "t", "a"));
+    let mut scan = store.scan_with(&ScanOptions::new().name("export")).unwrap();
+    let write = |_: &_| (0..2).for_each(|_| _ = append(&store, "t", "a"));
+    for expected in [3, 6] {
+        let syncs = store.leader().stats().syncs;
+        assert_eq!(scan.by_ref().take(999).inspect(write).count(), expected);
+        assert_eq!(store.leader().stats().syncs, syncs + 1);
     }
+    // This writer syncs by itself, so the scan never reaches the durable end.
+    let end = store.max_offset();
+    let flush = |_: &_| store.flush().unwrap();
+    assert!(scan.by_ref().take(999).inspect(write).inspect(flush).count() < 999);
+    assert!(scan.offset() >= end);
+    assert!(scan.next_timeout(LONG).unwrap().is_some());
 }
 
 fn a_named_scan_returns_each_message_that_was_flushed_before_its_call() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path(), &[]);
     let mut scan = store.scan_with(&ScanOptions::new().name("export")).unwrap();
-    for _ in 0..5 {
+    for number in 0..50 {
         let end = append(&store, "t", "a");
-        store.flush().unwrap();
+        if number > 0 {
+            store.flush().unwrap();
+        }
         assert_eq!(scan.next().unwrap().unwrap().end_offset(), end);
     }
+}
+
+fn a_named_scan_ends_for_good_before_unwanted_messages_that_are_not_durable() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path(), &[]);
+    let first = store.append(&Message::new("t", b"m")).unwrap();
+    store.flush().unwrap();
+    thread::sleep(Duration::from_millis(2));
+    let ends = [(); 2].map(|()| append(&store, "other", "a"));
+    let named = || ScanOptions::new().topic("t").name("export");
+    let by_time = named().until_time(first.store_timestamp_ms);
+    for options in [named().until(ends[0]), named().until(ends[1]), by_time] {
+        let mut scan = store.scan_with(&options).unwrap();
+        scan.next().unwrap().unwrap();
+        assert!(matches!(step(&mut scan, &mut Call::new(LONG)), Ok(Step::End)), "{options:?}");
+    }
+    assert_eq!(durable(&store), first.end_offset());
 }
 
 fn a_close_fails_a_read_that_has_messages_left() {
@@ -535,4 +550,58 @@ fn a_tail_returns_many_messages_and_waits_only_for_the_first() {
         assert_eq!(queue.next_many(200, timeout).unwrap().len(), expected);
         assert_eq!(topic.next_many(200, timeout).unwrap().len(), expected);
     }
+}
+
+#[test]
+fn the_tail_of_a_reader_waits_until_a_writer_has_built_its_lost_queue() {
+    for loses_all in [true, false] {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path();
+        let options = patient_options().with(|it| it.consume_queue_file_size_bytes = 40);
+        let store = Store::open(path, &options).unwrap();
+        (0..5).for_each(|_| _ = append(&store, "t", "a"));
+        store.close().unwrap();
+        if loses_all {
+            std::fs::remove_dir_all(path.join("consumequeue")).unwrap();
+        } else {
+            std::fs::remove_file(path.join(format!("consumequeue/t/0/{:020}", 0))).unwrap();
+        }
+        let reader = Store::open_reader(path, &options).unwrap();
+        assert_eq!(of_queue(&reader, 5, "*").unwrap().offset().get(), 5);
+        let tails = [Box::new(of_queue(&reader, 0, "*").unwrap()), of_all_queues(&reader, "*")];
+        let waiting = tails.map(|mut tail: Box<dyn Source>| {
+            for timeout in [0, 5].map(Duration::from_millis) {
+                assert_eq!(tail.read_many(1, timeout).unwrap_err().status(), Status::Corruption);
+            }
+            let step = step(&mut *tail, &mut Call::new(LONG));
+            let Ok(Step::Wait(mut wait)) = step else { panic!("{step:?}") };
+            assert!(!wait.block_for(Duration::from_millis(5)).unwrap());
+            (tail, wait)
+        });
+        Store::open(path, &options).unwrap().close().unwrap();
+        for (mut tail, wait) in waiting {
+            wait.block().unwrap();
+            assert_eq!(tail.read_many(1, LONG).unwrap()[0].queue_offset().get(), 0);
+        }
+    }
+}
+
+#[test]
+fn a_tail_can_begin_after_a_message_that_its_queue_does_not_show() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
+    let mut options = patient_options().with(|it| it.segment_size_bytes = 64 << 10);
+    options.transient_store_pool_enable = true;
+    let store = Store::open(path, &options).unwrap();
+    store.append(&Message::new("t", b"in a buffer").queue_id(3)).unwrap();
+    let of_topic = store.tail_of_topic("t", QueueOffset::new(1), &Filter::all()).unwrap();
+    assert_eq!(of_topic.queue_id().unwrap(), 3);
+    fill(&store, "other");
+    store.flush().unwrap();
+    store.remove_before(store.max_offset()).unwrap();
+    store.close().unwrap();
+    std::fs::remove_dir_all(path.join("consumequeue")).unwrap();
+    let reader = Store::open_reader(path, &patient_options()).unwrap();
+    let begin = |from| reader.tail("t", 3, QueueOffset::new(from), Filter::all()).is_ok();
+    assert_eq!([begin(1), begin(2)], [true, false]);
 }

@@ -5,7 +5,7 @@
 //! its mapping, its index there, and its size. A record whose body is left out is a stretch of its
 //! own, which is smaller than the record.
 
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 
 use cairnlog::bindings::{BorrowedMessage, Call, Place, ReadInto, Source, Step, Taken};
 use cairnlog::{Error, MessageView, RecordView, Result, Scan, Status};
@@ -154,13 +154,14 @@ impl<'a> Filling<'a> {
                 self.room[begin..][..bytes.len()].copy_from_slice(bytes);
             }
         });
-        if stretch.size_bytes > 0 {
-            self.used = begin + stretch.size_bytes;
+        let (ControlFlow::Break(size_bytes) | ControlFlow::Continue(size_bytes)) = stretch;
+        if size_bytes > 0 {
+            self.used = begin + size_bytes;
             if is_direct {
                 self.direct = begin..self.used;
             }
         }
-        stretch.is_interrupted
+        stretch.is_break()
     }
 
     /// `step` is from [`give_step`].

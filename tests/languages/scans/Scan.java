@@ -15,13 +15,21 @@ import java.time.Instant;
 import java.util.List;
 import java.util.Scanner;
 
-/** Runs the scans of test_scans.py. The arguments are iterator, stream or cursor, and the store. */
+/**
+ * Runs the scans of test_scans.py. The arguments are iterator, stream or cursor, and the store.
+ * Streams run on a virtual thread.
+ */
 public final class Scan {
   private static final StringBuilder OUTPUT = new StringBuilder();
 
   private Scan() {}
 
-  public static void main(String[] arguments) {
+  public static void main(String[] arguments) throws InterruptedException {
+    Thread.Builder kind = arguments[0].equals("stream") ? Thread.ofVirtual() : Thread.ofPlatform();
+    kind.start(() -> run(arguments)).join();
+  }
+
+  private static void run(String[] arguments) {
     try (StoreReader reader = CairnStore.openReader(Path.of(arguments[1]));
         Scanner input = new Scanner(System.in, StandardCharsets.UTF_8)) {
       while (input.hasNextLine()) {

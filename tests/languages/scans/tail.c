@@ -21,7 +21,9 @@ static cairn_cursor *cursor;
 static pthread_t other;
 static char later_step[16];
 
-static bool is(const char *word, const char *wanted) { return strcmp(word, wanted) == 0; }
+static bool is(const char *word, const char *wanted) {
+    return strcmp(word, wanted) == 0;
+}
 
 static cairn_status open_store(bool is_shared, cairn_store **out) {
     cairn_options *options = cairn_options_new();
@@ -69,8 +71,9 @@ static cairn_tail *tail;
 static cairn_status begin_tail(const char *kind, int64_t from) {
     const cairn_str topic = CAIRN_STR("t");
     if (is(kind, "queue")) {
-        return uses_tails ? cairn_tail_open(store, topic, 0, from, nullptr, &tail, nullptr)
-                          : cairn_cursor_open_queue(store, topic, 0, from, nullptr, &cursor, nullptr);
+        return uses_tails
+                   ? cairn_tail_open(store, topic, 0, from, nullptr, &tail, nullptr)
+                   : cairn_cursor_open_queue(store, topic, 0, from, nullptr, &cursor, nullptr);
     }
     return uses_tails ? cairn_tail_open_topic(store, topic, from, nullptr, &tail, nullptr)
                       : cairn_cursor_open_topic(store, topic, from, nullptr, &cursor, nullptr);
@@ -107,7 +110,8 @@ static cairn_status read_batch(size_t most, uint64_t timeout_ms, cairn_batch **o
 #endif
     cairn_cursor_message messages[MAX_MESSAGES];
     size_t count = 0;
-    const cairn_status status = cairn_cursor_next(cursor, most, timeout_ms, messages, &count, nullptr);
+    const cairn_status status =
+        cairn_cursor_next(cursor, most, timeout_ms, messages, &count, nullptr);
     return status == CAIRN_STATUS_OK ? cairn_cursor_keep(cursor, 0, count, out, nullptr) : status;
 }
 

@@ -35,7 +35,7 @@ struct Row {
     void later(const std::string &what) {
         std::this_thread::sleep_for(50ms);
         if (what == "append") {
-            store.value().append({.topic = "t"});
+            store.value().append({.topic = "t", .body = "m"});
         } else if (what == "close") {
             store.value().close();
         } else {

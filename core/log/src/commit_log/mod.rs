@@ -101,7 +101,7 @@ pub use read_only::{open_listed, open_log, open_read_only};
 pub(crate) use reads::read_log;
 pub use reads::{Batch, read_at};
 pub use records::{LogItem, Records};
-pub use scan::{AskForSync, Deletions, Direction, Locator, Scan, ScanEnd, Stretch, open_tail};
+pub use scan::{AskForSync, Deletions, Direction, Locator, Scan, ScanEnd, open_tail};
 pub(crate) use scan::{
     Either, SavePosition, ScanContext, SelectPacked, Unpack, check_range, open_reverse, open_scan,
 };

@@ -58,7 +58,7 @@ impl WatchedLog {
         if let Some(error) = &error {
             tracing::debug!(%error, "the log's files could not be looked at");
         }
-        let error = error.filter(|_| self.log.committed().get() >= self.log.extent().end);
+        let error = error.filter(|_| self.has_read_all_files());
         let mut cause = self.next_file.cause.lock();
         *cause = error.map(|error| (cause.as_ref().map_or(*listed, |(since, _)| *since), error));
         self.next_file.is_lacking.store(cause.is_some(), Ordering::Relaxed);
@@ -67,7 +67,11 @@ impl WatchedLog {
 
     #[inline]
     pub(super) fn lacks_next_file(&self) -> bool {
-        self.next_file.is_lacking.load(Ordering::Relaxed)
+        self.next_file.is_lacking.load(Ordering::Relaxed) && self.has_read_all_files()
+    }
+
+    fn has_read_all_files(&self) -> bool {
+        self.log.committed().get() >= self.log.extent().end
     }
 
     /// Whether the reader lacks the next file, and has not given up.

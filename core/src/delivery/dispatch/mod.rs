@@ -177,6 +177,12 @@ impl Dispatcher {
         self.parts.topics.find(topic, queue_id).map_or(0, |queue| queue.next_offset())
     }
 
+    /// The ids of a topic's queues that have got messages, dispatched or not.
+    pub(crate) fn appended_queues(&self, topic: &str) -> Vec<i32> {
+        let all = self.parts.topics.next_offsets(topic).into_iter();
+        all.filter(|(_, next_offset)| *next_offset > 0).map(|(queue_id, _)| queue_id).collect()
+    }
+
     /// Fails if the log has the message of a queue offset, but the message cannot be written to its
     /// queue at present.
     pub(crate) fn check_goes_on(&self, topic: &str, queue_id: i32, offset: u64) -> Result<()> {

@@ -9,16 +9,21 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
-use cairnlog_log::internals::{Records, read_checkpoint_if_possible};
+use cairnlog_log::internals::{Records, read_checkpoint_if_possible, read_queue_ends};
 
 use super::{Reading, Source, WatchedStore};
 use crate::files::codec::MAX_INDEX;
 use crate::files::codec::record::CrcCheck;
+use crate::files::lock::is_locked;
 use crate::indexes::consume_queue::{ConsumeQueue, DecodedUnit, Units};
 use crate::runtime::error::Result;
 use crate::sys::sync::Mutex;
 use crate::types::offset::QueueOffset;
+
+/// Within this time, a writer commits its buffers. The default of the pool is 200 ms.
+const COMMIT_TIME: Duration = Duration::from_millis(500);
 
 /// The queues that lacked a message at their last read, each with that message.
 #[derive(Debug, Default)]
@@ -98,13 +103,25 @@ impl Reading {
             || !watched.has_leader() && !watched.was_synced(queue, rest.start)?)
     }
 
-    /// Whether the log has a message of a queue at `index` or later, where `index` is after the end
-    /// of the queue. Always false for an open store, which knows these messages from
-    /// [`Reading::appended_end`].
-    pub(super) fn has_in_log(&self, topic: &str, queue_id: i32, index: u64) -> Result<bool> {
-        if matches!(self.source, Source::Dispatcher(_)) {
-            return Ok(false);
-        }
+    /// Whether a queue has had a message at `index`, which is after its end. Always false for an
+    /// open store, which knows these messages from [`Reading::appended_end`].
+    pub(super) fn was_appended(&self, topic: &str, queue_id: i32, index: u64) -> Result<bool> {
+        let Source::WatchedStore(watched) = &self.source else { return Ok(false) };
+        let was_removed = || {
+            let ends = read_queue_ends(self.log.shared_disk(), &watched.store_path);
+            ends.iter()
+                .any(|it| (&*it.topic, it.queue_id) == (topic, queue_id) && it.next_offset > index)
+        };
+        // Nothing shows another process what the writer has in its buffers.
+        let was_in_buffer = || {
+            let comes = || self.brings(topic, queue_id, index).unwrap_or(false);
+            is_locked(&watched.store_path)
+                && watched.wait(Some(Instant::now() + COMMIT_TIME), &comes)
+        };
+        Ok(self.has_in_log(topic, queue_id, index)? || was_removed() || was_in_buffer())
+    }
+
+    fn has_in_log(&self, topic: &str, queue_id: i32, index: u64) -> Result<bool> {
         let last = |queue: Arc<ConsumeQueue>| queue.physical_offset_before(queue.range().end);
         let last = self.queue(topic, queue_id)?.map(last).transpose()?.flatten();
         let from = last.unwrap_or(0).max(self.log.min_offset());

@@ -46,6 +46,11 @@ impl TailRules {
         Self { log_at_opening, ..Self::new(self.is_strict, self.end.clone()) }
     }
 
+    /// Replaces the end, if it has one.
+    pub(super) fn use_end(&mut self, end: Option<SyncingEnd>) {
+        self.end = self.end.take().and(end);
+    }
+
     /// Whom a tail at the end of its queue must ask for a sync, if it needs one.
     pub(super) fn awaited_sync(&self) -> Option<&SyncingEnd> {
         let awaits = self.wants_unsynced || self.was_held_back || self.begins_after.is_some();
@@ -77,7 +82,7 @@ impl TailRules {
         let ReadRequest { topic, queue_id, .. } = *request;
         let mut from = request.offset.cast_unsigned();
         let end = reading.end(topic, queue_id)?;
-        if from > end && !reading.has_in_log(topic, queue_id, from - 1)? {
+        if from > end && !reading.was_appended(topic, queue_id, from - 1)? {
             if self.is_strict {
                 return Err(after_end(from, end));
             }
@@ -174,7 +179,12 @@ impl TailRules {
         let later = ReadRequest { offset: self.examined_to, max_messages: 1, ..request.clone() };
         let found = reading.read(&later)?;
         reading.check_is_open()?;
-        self.note_examined(request, found.messages.first(), found.next_offset);
+        if found.is_plain() || found.is_at_end() {
+            self.note_examined(request, found.messages.first(), found.next_offset);
+        } else {
+            // Messages are gone. After the sync, a read finds out whether the tail wants them.
+            self.wants_unsynced = true;
+        }
         Ok(QueueBatch::new(ReadOutcome::NoMatchedMessage, Vec::new(), request.offset, found.range))
     }
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use cairnlog_log::MessageView;
 use cairnlog_log::bindings::{ReadInto, Source as StepSource};
+use cairnlog_log::internals::SyncingEnd;
 
 use super::tail_steps::{QueueReader, step};
 use super::{AnyQueues, Reading, Source, Tail, TailRules};
@@ -53,10 +54,15 @@ impl TopicTail {
         filter: &Filter,
     ) -> Result<Self> {
         let mut ids = match queues.queue_ids(topic) {
-            // The tail waits for such queues.
-            Err(error) if error.is_of_lost_queue() => Vec::new(),
+            // The tail waits for such queues, unless it must know which one has its offset.
+            Err(error) if error.is_of_lost_queue() && from.get() == 0 => Vec::new(),
             listed => listed?,
         };
+        if ids.is_empty()
+            && let AnyQueues::Local(Reading { source: Source::Dispatcher(dispatcher), .. }) = queues
+        {
+            ids = dispatcher.appended_queues(topic);
+        }
         if ids.len() > 1 && from.get() > 0 {
             let what = format!("an offset of the topic {topic:?} needs a queue_id: it has");
             return Err(several_queues(&what, ids.len()));
@@ -83,6 +89,14 @@ impl TopicTail {
                 let what = format!("a tail of the topic {topic:?} has no single cursor in");
                 Err(several_queues(&what, several.len()))
             }
+        }
+    }
+
+    /// Continues with the queues of a store that this process has joined since.
+    pub(crate) fn use_queues(&mut self, queues: &AnyQueues, end: Option<&SyncingEnd>) {
+        for tail in &mut self.tails {
+            tail.queues = queues.clone();
+            tail.rules.use_end(end.cloned());
         }
     }
 

@@ -225,7 +225,7 @@ impl Reading {
 
 impl QueueBatch {
     /// Whether a read has passed only messages that it has returned, or that its filter left out.
-    fn is_plain(&self) -> bool {
+    pub(super) fn is_plain(&self) -> bool {
         matches!(self.outcome, ReadOutcome::Found | ReadOutcome::NoMatchedMessage)
     }
 

@@ -63,8 +63,9 @@ impl Source for Scan {
 }
 
 impl Scan {
-    /// The two phases of a step. This is not generic, so that the checks of a record are compiled
-    /// into its loop.
+    /// The two phases of a step. Each kind of sink has a loop of its own, into which the checks of
+    /// a record are compiled.
+    #[inline]
     pub(super) fn read_into(
         &mut self,
         has_first: bool,
@@ -72,26 +73,7 @@ impl Scan {
         sink: ReadInto<'_>,
     ) -> Result<Filled> {
         match sink {
-            ReadInto::Views { views, max } => {
-                if self.unpacking.is_after_large_pack() {
-                    // This frees the last pack before the next one is unpacked.
-                    views.clear();
-                }
-                let filled = self.fill(
-                    has_first,
-                    window_bytes,
-                    #[inline(always)]
-                    |index, message| {
-                        match views.get_mut(index) {
-                            Some(old) => message.overwrite(old),
-                            None => views.push(message.to_view()),
-                        }
-                        index + 1 < max
-                    },
-                );
-                views.truncate(filled.as_ref().map_or(0, |filled| filled.count));
-                filled
-            }
+            ReadInto::Views { views, max } => self.read_views(has_first, window_bytes, views, max),
             ReadInto::Buffer { buffer, max } => {
                 let mut first_file = None;
                 self.read_with(has_first, window_bytes, &mut |message| {
@@ -104,6 +86,34 @@ impl Scan {
             }
             ReadInto::Function(take) => self.read_with(has_first, window_bytes, take),
         }
+    }
+
+    #[inline(never)]
+    fn read_views(
+        &mut self,
+        has_first: bool,
+        window_bytes: usize,
+        views: &mut Vec<MessageView>,
+        max: usize,
+    ) -> Result<Filled> {
+        if self.unpacking.is_after_large_pack() {
+            // This frees the last pack before the next one is unpacked.
+            views.clear();
+        }
+        let filled = self.fill(
+            has_first,
+            window_bytes,
+            #[inline(always)]
+            |index, message| {
+                match views.get_mut(index) {
+                    Some(old) => message.overwrite(old),
+                    None => views.push(message.to_view()),
+                }
+                index + 1 < max
+            },
+        );
+        views.truncate(filled.as_ref().map_or(0, |filled| filled.count));
+        filled
     }
 
     #[inline(never)]

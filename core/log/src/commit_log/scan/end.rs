@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use super::Scan;
 use super::batches::Filled;
+use super::{IsOver, Scan};
 use crate::commit_log::message_view::MessageView;
 use crate::commit_log::source::{ReadInto, Taken};
 use crate::files::codec::record::CrcCheck;
@@ -16,8 +16,8 @@ use crate::runtime::step::{Call, ReadEnd, Step};
 use crate::runtime::wait::{Awaited, MarkPassed};
 use crate::types::offset::PhysicalOffset;
 
-/// After so many bytes, a [`Round`] checks again whether it needs an end.
-const ROUND_CHECK_BYTES: u64 = 64 << 10;
+/// A scan falls behind if what it has not read grows by more than this.
+const BACKLOG_SLACK_BYTES: u64 = 2 << 10;
 
 /// Decides where the log ends for a scan, if that is not simply the committed position of this
 /// process.
@@ -63,14 +63,18 @@ impl dyn ScanEnd {
 
 /// The calls without a wait of a scan with a name, from one end that it reports to the next.
 ///
-/// Beside a steady writer, the scan would find new messages after each sync. So when it has read
-/// what was durable at the beginning of the round, and the log has more that is not durable, the
-/// round gets an end: that of the log at this moment.
+/// Beside a steady writer, the scan would find new messages for ever. So a round has only one sync.
+/// And since others can sync, too, it gets a fixed end when the scan falls behind the writer.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Round {
-    /// The offset at which to check that. `None` before the first call.
-    check_at: Option<u64>,
-    pub(super) end: Option<u64>,
+    /// The end of the log when it has asked for its sync.
+    synced_to: Option<u64>,
+    /// The fewest bytes that the log has had after the scan.
+    least_backlog_bytes: Option<u64>,
+    /// The offset at which to compare the backlog with that again.
+    check_at: u64,
+    /// The end of the log when the scan has fallen behind.
+    end: Option<u64>,
 }
 
 /// What a scan wants of the records after the durable end.
@@ -85,29 +89,34 @@ impl Scan {
     /// Call this before a search for a message that the program has asked for.
     #[inline]
     pub(super) fn begin_search(&mut self, may_wait: bool) -> Result<()> {
-        if may_wait {
-            self.round = Round::default();
-            return if self.is_reverse() { Err(Self::refusal_to_wait()) } else { Ok(()) };
+        if !may_wait {
+            self.begin_search_without_wait();
+            return Ok(());
         }
-        let Round { check_at, end } = self.round;
-        if self.name.is_some() && end.is_none() && check_at <= Some(self.cursor.position) {
-            self.check_round();
+        self.round = Round::default();
+        if self.is_reverse() { Err(Self::refusal_to_wait()) } else { Ok(()) }
+    }
+
+    #[inline(always)]
+    pub(super) fn begin_search_without_wait(&mut self) {
+        if self.name.is_some() && self.round.check_at <= self.cursor.position {
+            self.check_backlog();
         }
-        Ok(())
     }
 
     #[cold]
-    fn check_round(&mut self) {
+    fn check_backlog(&mut self) {
         self.scan_end.iter().for_each(|scan_end| scan_end.update_end());
-        let position = self.cursor.position;
-        let published = self.queue.published();
-        let durable = self.readable_end();
-        if self.round.check_at.is_none() && position < durable {
-            self.round.check_at = Some(durable);
-        } else if durable < published {
+        let (position, published) = (self.cursor.position, self.queue.published());
+        let backlog_bytes = published.saturating_sub(position);
+        let least_bytes = self.round.least_backlog_bytes.get_or_insert(backlog_bytes);
+        *least_bytes = backlog_bytes.min(*least_bytes);
+        if backlog_bytes > *least_bytes + BACKLOG_SLACK_BYTES {
             self.round.end = Some(published);
+            self.round.check_at = u64::MAX;
         } else {
-            self.round.check_at = Some(durable.min(position + ROUND_CHECK_BYTES));
+            // In a reader, a look at the end costs as much as a message.
+            self.round.check_at = position + backlog_bytes / 8;
         }
     }
 
@@ -124,10 +133,11 @@ impl Scan {
         let awaits_sync = match self.examine_unsynced() {
             Unsynced::Unknown => return Ok(Step::Pause),
             Unsynced::Something => true,
+            Unsynced::Nothing if self.has_examined_its_end() => return Ok(Step::End),
             Unsynced::Nothing => false,
         };
         if awaits_sync && self.name.is_some() && !call.may_wait() {
-            self.round.end.get_or_insert(self.queue.published());
+            self.round.synced_to.get_or_insert(self.queue.published());
         }
         let step = call.at_end(&AtEnd { scan: self, awaits_sync })?;
         if matches!(step, Step::TimedOut) {
@@ -163,10 +173,11 @@ impl Scan {
         if offset.checked_sub(1).is_some_and(|last| scan_end.limit(last) < offset) {
             return Unsynced::Something;
         }
-        let appended = self.queue.published().min(self.end_of_call());
+        let end = self.end_of_call().min(self.round.synced_to.unwrap_or(u64::MAX));
+        let appended = self.queue.published().min(end);
         scan_end.update_end();
         let from = self.first_unexamined();
-        let until = self.queue.committed().get().min(self.end_of_call());
+        let until = self.queue.committed().get().min(end);
         if from < until {
             let mut ahead = Self {
                 until,
@@ -186,6 +197,14 @@ impl Scan {
         }
         // The rest is in a buffer.
         if appended > from.max(until) { Unsynced::Something } else { Unsynced::Nothing }
+    }
+
+    /// Whether it wants nothing up to its `until` or `until_time`, although its offset stays before
+    /// them.
+    fn has_examined_its_end(&self) -> bool {
+        let is_over = |IsOver(is_over): &IsOver| is_over(self.examined_to);
+        self.examined_to > self.cursor.position
+            && (self.examined_to >= self.until || self.is_over.as_ref().is_some_and(is_over))
     }
 
     fn first_unexamined(&self) -> u64 {

@@ -33,7 +33,6 @@ pub use self::locator::{Direction, Locator};
 pub(crate) use self::locator::{Either, LEAST_CREDIT_BYTES};
 use self::reverse::Reverse;
 pub(crate) use self::reverse::open_reverse;
-pub use self::stretches::Stretch;
 use self::unpacking::{InPack, Unpacking};
 pub(crate) use self::unpacking::{SelectPacked, Unpack};
 use super::lookup::not_a_record;
@@ -546,6 +545,7 @@ impl Iterator for Scan {
         if self.is_plain {
             return self.next_of_all();
         }
-        self.next_timeout(Duration::ZERO).transpose()
+        self.begin_search_without_wait();
+        self.next_wanted().or_else(|| self.next_without_wait())
     }
 }

@@ -4,22 +4,13 @@
 //! are stored. They get the same checks as in any other step. But nothing is done between two of
 //! them, and one copy takes them all.
 
+use std::ops::ControlFlow::{self, Break, Continue};
+
 use super::Scan;
 use crate::files::codec::RecordView;
 use crate::files::codec::pack::may_be_packed;
 use crate::files::codec::record::{CrcCheck, has_right_crc, parse_usual};
 use crate::files::mapped::{Pin, Place};
-
-/// The records that a scan has passed at once.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stretch {
-    /// Their size. It is 0 if there are none.
-    pub size_bytes: usize,
-    /// Whether only a step can continue: the next record needs more work, such as a
-    /// pack, a hidden record or a damaged one. Otherwise the stretch has ended at a limit of the
-    /// caller, or at the end of what the scan has looked at.
-    pub is_interrupted: bool,
-}
 
 impl Scan {
     /// Whether the scan can have stretches. One that selects records or reads backwards has none.
@@ -32,37 +23,40 @@ impl Scan {
     /// Passes the stretch that follows the message of the last read, and lets `copy` copy it. It
     /// has at most `max_bytes`, and no body of more than `max_body_bytes`.
     ///
-    /// The copy counts only if the result has a size. It has none if a page was lost meanwhile. The
-    /// next read reports that, as it does any other damage.
+    /// Returns its size. That is in a `Break` if only a step can continue, because the next record
+    /// needs more work, such as a pack, a hidden record or a damaged one.
+    ///
+    /// The copy counts only if the size is not 0. It is 0 if a page was lost meanwhile. The next
+    /// read reports that, as it does any other damage.
     #[doc(hidden)]
     pub fn copy_stretch(
         &mut self,
         max_bytes: usize,
         max_body_bytes: usize,
         copy: &mut dyn FnMut(&[u8], Place),
-    ) -> Stretch {
-        const INTERRUPTED: Stretch = Stretch { size_bytes: 0, is_interrupted: true };
+    ) -> ControlFlow<usize, usize> {
         let may_continue = self.allowed_to > 0 && self.on_boundary && self.has_stretches();
         if !may_continue {
-            return INTERRUPTED;
+            return Break(0);
         }
         let Some(pin) = self.cursor.pin() else {
-            return Stretch { size_bytes: 0, is_interrupted: false };
+            return Continue(0);
         };
-        let stretch = self.check_stretch(pin, max_bytes, max_body_bytes);
-        if stretch.size_bytes > 0 {
-            copy(&pin.bytes()[..stretch.size_bytes], pin.place());
-            if !pin.is_intact(stretch.size_bytes) {
-                return INTERRUPTED;
+        let (size_bytes, is_interrupted) = self.check_stretch(pin, max_bytes, max_body_bytes);
+        if size_bytes > 0 {
+            copy(&pin.bytes()[..size_bytes], pin.place());
+            if !pin.is_intact(size_bytes) {
+                return Break(0);
             }
-            self.cursor.advance(stretch.size_bytes);
+            self.cursor.advance(size_bytes);
         }
-        stretch
+        if is_interrupted { Break(size_bytes) } else { Continue(size_bytes) }
     }
 
-    /// Checks the records at the beginning of the cursor's pin.
+    /// Checks the records at the beginning of the cursor's pin. Returns their size, and whether the
+    /// next one needs a step.
     #[inline(never)]
-    fn check_stretch(&self, pin: &Pin, max_bytes: usize, max_body_bytes: usize) -> Stretch {
+    fn check_stretch(&self, pin: &Pin, max_bytes: usize, max_body_bytes: usize) -> (usize, bool) {
         let begin = self.cursor.position;
         let verifies = self.cursor.crc == CrcCheck::Verify;
         let mut rest = pin.bytes();
@@ -87,6 +81,6 @@ impl Scan {
             rest = &rest[size..];
             size_bytes += size;
         };
-        Stretch { size_bytes, is_interrupted }
+        (size_bytes, is_interrupted)
     }
 }

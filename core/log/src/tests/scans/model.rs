@@ -396,7 +396,7 @@ const READERS: [Reader; 5] = [
         let Some(first) = scan.next().transpose()? else { return Ok(scan.offset().get()) };
         found.push(id_of(first.record()));
         let mut copied = Vec::new();
-        scan.copy_stretch(2000 * count, usize::MAX, &mut |bytes, _| copied = bytes.to_vec());
+        _ = scan.copy_stretch(2000 * count, usize::MAX, &mut |bytes, _| copied = bytes.to_vec());
         let mut rest = copied.as_slice();
         while let Some(size) = rest.first_chunk() {
             let bytes = rest.split_off(..u32::from_be_bytes(*size) as usize).unwrap();

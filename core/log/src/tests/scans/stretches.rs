@@ -1,7 +1,8 @@
 //! Where a stretch ends. `model.rs` compares its messages.
 
+use std::ops::ControlFlow;
+
 use super::HEAD_BYTES;
-use crate::bindings::Stretch;
 use crate::tests::scene::{Scene, fill};
 use crate::{FlushMode, Log, Message, Scan, ScanOptions, Status};
 
@@ -14,7 +15,7 @@ fn begin(log: &Log, options: &ScanOptions<'_>) -> Scan {
     scan
 }
 
-fn pass(scan: &mut Scan, max_bytes: usize, max_body_bytes: usize) -> Stretch {
+fn pass(scan: &mut Scan, max_bytes: usize, max_body_bytes: usize) -> ControlFlow<usize, usize> {
     scan.copy_stretch(max_bytes, max_body_bytes, &mut |_, _| {})
 }
 
@@ -25,7 +26,7 @@ fn a_stretch_ends_at_each_limit() {
     let placed = fill(&log, 8, 100);
     let large = log.append(&Message::new("t", &[b'x'; 101])).unwrap().physical_offset;
     let size = placed[1].get() as usize;
-    let ended = |count| Stretch { size_bytes: count * size, is_interrupted: false };
+    let ended = |count| ControlFlow::Continue(count * size);
 
     let mut scan = begin(&log, &ScanOptions::new());
     assert_eq!(pass(&mut scan, size - 1, ANY), ended(0));
@@ -44,7 +45,7 @@ fn a_stretch_ends_before_a_wrong_crc() {
     let placed = fill(&log, 5, 100);
     scene.overwrite(placed[3].get() + HEAD_BYTES, b"?");
     let mut scan = begin(&log, &ScanOptions::new());
-    assert!(pass(&mut scan, ANY, ANY).is_interrupted);
+    assert!(pass(&mut scan, ANY, ANY).is_break());
     assert_eq!(scan.offset(), placed[3]);
     assert_eq!(scan.next().unwrap().unwrap_err().status(), Status::Corruption);
 }
@@ -60,7 +61,7 @@ fn a_copy_does_not_count_if_the_file_was_shortened_meanwhile() {
         std::fs::File::options().write(true).open(scene.file(0)).unwrap().set_len(0).unwrap();
         assert!(bytes.to_vec().ends_with(&[0; 100]));
     });
-    assert_eq!(stretch, Stretch { size_bytes: 0, is_interrupted: true });
+    assert_eq!(stretch, ControlFlow::Break(0));
     assert_eq!(scan.offset(), placed[1]);
     assert_eq!(scan.next().unwrap().unwrap_err().status(), Status::WrongFileSize);
 }
