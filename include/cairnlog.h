@@ -153,6 +153,7 @@ extern "C++" template <typename Struct> inline Struct cairn_init() {
 #define CAIRN_JOB_INIT CAIRN_INIT(cairn_job)
 #define CAIRN_SERIES_INIT CAIRN_INIT(cairn_series)
 #define CAIRN_WORKER_INIT CAIRN_INIT(cairn_worker)
+#define CAIRN_FOLLOWER_INIT CAIRN_INIT(cairn_follower)
 #define CAIRN_QUEUE_PROGRESS_INIT CAIRN_INIT(cairn_queue_progress)
 #define CAIRN_LISTENER_STATE_INIT CAIRN_INIT(cairn_listener_state)
 #define CAIRN_RECOVERY_REPORT_INIT CAIRN_INIT(cairn_recovery_report)
@@ -815,6 +816,9 @@ typedef struct cairn_error cairn_error;
 // threads at once. You can free it while tails or consumers still use it.
 typedef struct cairn_filter cairn_filter;
 
+// A list of `cairn_follower`. Later changes of the store do not change it.
+typedef struct cairn_follower_list cairn_follower_list;
+
 // The progress of a group in each queue. Later changes of the store do not change it.
 typedef struct cairn_group_progress cairn_group_progress;
 
@@ -1195,6 +1199,14 @@ typedef struct cairn_read_request {
     const struct cairn_filter *filter;
 } cairn_read_request;
 
+// The position of a cursor or a tail, which you can save anywhere, such as in your database. One
+// that begins there gives `CAIRN_STATUS_CORRUPTION` if the log before it is no longer the same, as
+// after a restore or a power failure. It needs no initial value, and later versions add no fields.
+typedef struct cairn_bookmark {
+    // ASCII text, which ends with a NUL byte.
+    char text[64];
+} cairn_bookmark;
+
 // Gets a message of `cairn_store_scan`. Returns whether the scan continues.
 typedef bool (*cairn_scan_callback)(const struct cairn_message_view *message, void *user_data);
 
@@ -1245,15 +1257,25 @@ typedef struct cairn_scan_options {
     // saves. It has 1 to 127 letters, digits, `%`, `-`, `_` and `|`. Empty for none.
     //
     // The cursor begins at the saved position, and with a new name at the oldest message. A
-    // `from_offset` that is not NULL replaces the position at once. The cursor returns only
-    // durable messages, and cannot be a reverse one. It holds the name until it is freed or its
-    // store is closed. Meanwhile, others get `CAIRN_STATUS_STORE_LOCKED`.
+    // `from_offset` that is not NULL replaces the position at once, and so does a bookmark. Without
+    // these, the call gives `CAIRN_STATUS_INVALID_ARGUMENT` if the name has had another topic, key
+    // or filter.
+    //
+    // The cursor returns only durable messages, and cannot be a reverse one. It holds the name
+    // until it is freed or its store is closed. Meanwhile, others get `CAIRN_STATUS_STORE_LOCKED`.
     struct cairn_str name;
     // If this is not 0, the scan returns each pack or inner batch as one message, and cannot begin
     // inside one. `unpack` must then be 0.
     uint32_t whole_packs;
     // Must be 0.
     uint32_t reserved_2;
+    // The text of the `cairn_bookmark` at which the scan begins. Empty for none. The scan cannot be
+    // a reverse one, or have another `from_offset` than 0.
+    struct cairn_str bookmark;
+    // The physical offset at which a new name begins, such as the end of the log, or NULL. It does
+    // not move a name that has a position. Without a name, it counts if the scan has neither a
+    // bookmark nor a `from_offset`.
+    const int64_t *initial_offset;
 } cairn_scan_options;
 
 // Gets a damaged range of the log that `cairn_store_scan_with` has skipped: the physical offset of
@@ -1459,6 +1481,30 @@ typedef struct cairn_worker {
     // The number of elements that `cairn_worker_list_running` has.
     uint64_t running_count;
 } cairn_worker;
+
+// A name under which a program scans the log.
+typedef struct cairn_follower {
+    // Set by `CAIRN_FOLLOWER_INIT`.
+    uint32_t struct_size;
+    // Whether a scan holds the name. 1 or 0.
+    uint32_t is_open;
+    // The name. Valid until you free the object from which you have the struct.
+    struct cairn_str name;
+    // The only topic that it reads, or empty. Valid until you free the object from which you have
+    // the struct.
+    struct cairn_str topic;
+    // What it selects, such as `topic=orders filter=paid`, or `*` for all messages. A long text is
+    // shortened. It is empty until a scan of version 0.8.0 or later has opened the name. Valid
+    // until you free the object from which you have the struct.
+    struct cairn_str selection;
+    // The physical offset that it has committed.
+    int64_t offset;
+    // The size of the log after that offset, in bytes.
+    uint64_t lag_bytes;
+    // The reason why no scan can continue at that offset, or empty. Valid until you free the
+    // object from which you have the struct.
+    struct cairn_str problem;
+} cairn_follower;
 
 // An open transaction about which the store asks. A newer library can add fields at the end.
 typedef struct cairn_transaction_check {
@@ -1734,8 +1780,9 @@ cairn_status cairn_store_flush(struct cairn_store *store,
 // If a body cannot be decompressed, the callback gets its message with NULL in `body.data`. The
 // scan continues, and gives `CAIRN_STATUS_CORRUPTION` when it returns.
 //
-// A delayed message appears when it is due, and that of a transaction at its commit. The store's
-// own records appear only if you name their topic. `cairn_store_read_log` gives all records.
+// A delayed message appears when it is due, and that of a transaction at its commit. Retries, dead
+// letters and the store's own records appear only if you name their topic. `cairn_store_read_log`
+// gives all records.
 //
 // Also in cairnlog-lite.
 CAIRN_MUST_CHECK
@@ -2633,8 +2680,9 @@ void cairn_queue_ids_free(struct cairn_queue_ids *queue_ids);
 // Makes a tail that begins at a queue offset. The queue need not exist yet. `filter` can be NULL
 // for all messages.
 //
-// Unless the store is a reader or a cluster, the tail returns only durable messages. It asks for
-// their sync and waits for it, also with a timeout of 0. `read_uncommitted` turns that off.
+// Except on a cluster or in the store of a broker, the tail returns only durable messages. It asks
+// for their sync and waits for it, also with a timeout of 0: in a reader, for at most 3 seconds.
+// `read_uncommitted` turns that off.
 //
 // If messages that the tail has not returned are gone, this call or `cairn_tail_next` gives
 // `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`, unless `strict_tail` is off. So does this call if the
@@ -2663,6 +2711,19 @@ cairn_status cairn_tail_open_topic(const struct cairn_store *store,
                                    struct cairn_tail **out_tail,
                                    struct cairn_error **out_error);
 
+// Like `cairn_tail_open_topic`, from the text of a `cairn_bookmark` on. The empty text means the
+// oldest message.
+//
+// Gives `CAIRN_STATUS_CORRUPTION` if the log before the bookmark is no longer the same, and
+// `CAIRN_STATUS_INVALID_ARGUMENT` if the text is no bookmark.
+CAIRN_MUST_CHECK
+cairn_status cairn_tail_open_bookmark(const struct cairn_store *store,
+                                      struct cairn_str topic,
+                                      struct cairn_str bookmark,
+                                      const struct cairn_filter *filter,
+                                      struct cairn_tail **out_tail,
+                                      struct cairn_error **out_error);
+
 // Reads the next messages, at most `max_messages`. If there is none yet, waits for the first one
 // only.
 //
@@ -2680,6 +2741,16 @@ cairn_status cairn_tail_next(const struct cairn_tail *tail,
 // restart. Never waits: during a call of `cairn_tail_next` it gives the offset from before that
 // call. NULL gives -1.
 int64_t cairn_tail_offset(const struct cairn_tail *tail);
+
+// Gives the position after all messages that the tail has returned or filtered out, for
+// `cairn_tail_open_bookmark`. If another thread reads the tail, this waits for the end of its call.
+//
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for the tail of a queue, and `CAIRN_STATUS_STORE_CLOSED`
+// if its store is closed.
+CAIRN_MUST_CHECK
+cairn_status cairn_tail_bookmark(const struct cairn_tail *tail,
+                                 struct cairn_bookmark *out_bookmark,
+                                 struct cairn_error **out_error);
 
 // Frees a tail. Its batches stay valid.
 void cairn_tail_free(struct cairn_tail *tail);
@@ -2738,6 +2809,16 @@ cairn_status cairn_cursor_open_topic(const struct cairn_store *store,
                                      const struct cairn_filter *filter,
                                      struct cairn_cursor **out_cursor,
                                      struct cairn_error **out_error);
+
+// Like `cairn_cursor_open_topic`, from a bookmark on. Arguments and errors are those of
+// `cairn_tail_open_bookmark`.
+CAIRN_MUST_CHECK
+cairn_status cairn_cursor_open_bookmark(const struct cairn_store *store,
+                                        struct cairn_str topic,
+                                        struct cairn_str bookmark,
+                                        const struct cairn_filter *filter,
+                                        struct cairn_cursor **out_cursor,
+                                        struct cairn_error **out_error);
 
 // Makes a cursor over one queue. Arguments, messages and errors are those of `cairn_tail_open`, so
 // `from_offset` is a queue offset.
@@ -2807,10 +2888,30 @@ cairn_status cairn_cursor_keep(const struct cairn_cursor *cursor,
 
 // Returns the offset at which the next read continues, after all messages that the cursor has
 // returned. It is a queue offset after `cairn_cursor_open_queue`, and otherwise a physical offset.
-// Keep it to open a cursor there after a restart. NULL gives -1.
+// To resume after a restart, `cairn_cursor_bookmark` is safer. NULL gives -1.
 //
 // Also in cairnlog-lite.
 int64_t cairn_cursor_offset(const struct cairn_cursor *cursor);
+
+// Gives the position after all messages that the cursor has returned or filtered out. To resume
+// there, pass its text in `cairn_scan_options`, or to `cairn_cursor_open_bookmark`. With
+// `until_time`, it is before the first later message.
+//
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for a reverse cursor and for that of a queue, and
+// `CAIRN_STATUS_STORE_CLOSED` if its store is closed.
+CAIRN_MUST_CHECK
+cairn_status cairn_cursor_bookmark(const struct cairn_cursor *cursor,
+                                   struct cairn_bookmark *out_bookmark,
+                                   struct cairn_error **out_error);
+
+// Like `cairn_cursor_bookmark`, only for the messages before a physical offset, such as the
+// `end_offset` of the last one that you have handled. It refuses the same offsets as
+// `cairn_cursor_commit_to`.
+CAIRN_MUST_CHECK
+cairn_status cairn_cursor_bookmark_at(const struct cairn_cursor *cursor,
+                                      int64_t offset,
+                                      struct cairn_bookmark *out_bookmark,
+                                      struct cairn_error **out_error);
 
 // Saves the position of a cursor with a name, and syncs it. The next cursor with that name begins
 // after the messages that this one has returned or filtered out.
@@ -3347,6 +3448,25 @@ cairn_status cairn_store_next_queue_offset(const struct cairn_store *store,
                                            int32_t queue_id,
                                            int64_t *out_offset,
                                            struct cairn_error **out_error);
+
+// Lists the names under which programs scan the log, sorted by name, each with its selection,
+// position and lag.
+//
+// Free the list with `cairn_follower_list_free`. The store can be open for reading only.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_followers(const struct cairn_store *store,
+                                   struct cairn_follower_list **out_list,
+                                   struct cairn_error **out_error);
+
+// Deletes a name, so that it no longer keeps log files.
+//
+// `name` is the name of a scan. `*out_found` says whether there was such a name. The store can be
+// open for reading only. Gives `CAIRN_STATUS_STORE_LOCKED` if a scan holds the name.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_delete_follower(const struct cairn_store *store,
+                                         struct cairn_str name,
+                                         bool *out_found,
+                                         struct cairn_error **out_error);
 
 // Tells why the store is fenced: it then refuses writes until it is opened again. A shared store
 // opens itself again, so it is fenced only for a moment.
@@ -3940,6 +4060,19 @@ cairn_status cairn_worker_list_running(const struct cairn_worker_list *list,
 
 // Frees the list.
 void cairn_worker_list_free(struct cairn_worker_list *list);
+
+// Returns the number of elements in the list.
+size_t cairn_follower_list_len(const struct cairn_follower_list *list);
+
+// Gives an element of the list. `index` counts from 0. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if
+// there is none.
+CAIRN_MUST_CHECK
+cairn_status cairn_follower_list_get(const struct cairn_follower_list *list,
+                                     size_t index,
+                                     struct cairn_follower *out_value);
+
+// Frees the list.
+void cairn_follower_list_free(struct cairn_follower_list *list);
 
 // ---- Transactions ----
 

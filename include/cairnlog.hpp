@@ -686,9 +686,17 @@ public:
         return messages_of(detail::ask<cairn_batch *>(cairn_tail_next, get(), most, limit));
     }
 
-    // Where the next call continues. Save it to resume after a restart. It is a queue offset after
-    // Store::tail, and a physical offset after Store::follow.
+    // Where the next call continues. It is a queue offset after Store::tail, and a physical offset
+    // after Store::follow.
     std::int64_t offset() const { return cairn_tail_offset(get()); }
+
+    // The same position as a text, with which Store::follow resumes after a restart. The tail of a
+    // queue has none.
+    std::string bookmark() const {
+        cairn_bookmark position{};
+        detail::run(cairn_tail_bookmark, get(), &position);
+        return position.text;
+    }
 
     cairn_tail *get() const { return tail_.get(); }
 
@@ -720,6 +728,10 @@ struct ScanOptions {
     std::string key = {};
     // The name under which the store keeps the position that Cursor::commit saves. Empty for none.
     std::string name = {};
+    // The Cursor::bookmark at which the cursor begins. Empty for none.
+    std::string bookmark = {};
+    // The physical offset at which a new name begins. It does not move a name that has a position.
+    std::optional<std::int64_t> initial_offset = {};
 };
 
 // A damaged part of the log: the physical offset of its first byte, and that after its last one.
@@ -790,6 +802,15 @@ public:
             return has_its_end ? following.end_offset : offset_before(following.physical_offset);
         }
         return is_of_queue_ ? following.queue_offset : following.physical_offset;
+    }
+
+    // The position after the present message, as a text that you can save anywhere. A cursor that
+    // begins there fails if the log before it is no longer the same. A reverse cursor and that of a
+    // queue have none.
+    std::string bookmark() const {
+        cairn_bookmark position{};
+        detail::run(cairn_cursor_bookmark_at, get(), offset(), &position);
+        return position.text;
     }
 
     // Saves the position of a cursor with a name, and syncs it. The next cursor with that name
@@ -886,6 +907,8 @@ private:
         given.until_time = options.until_time ? &options.until_time->time_ms : nullptr;
         given.key = detail::text(options.key);
         given.name = detail::text(options.name);
+        given.bookmark = detail::text(options.bookmark);
+        given.initial_offset = options.initial_offset ? &*options.initial_offset : nullptr;
         return detail::ask<cairn_cursor *>(cairn_cursor_open_with, store, &given);
     }
 
@@ -1087,6 +1110,25 @@ struct WorkerInfo {
     std::vector<std::string> running;
 };
 
+// A name under which a program scans the log.
+struct FollowerInfo {
+    // Whether a scan holds the name.
+    bool is_open;
+    // The name.
+    std::string name;
+    // The only topic that it reads, or nothing.
+    std::optional<std::string> topic;
+    // What it selects, such as topic=orders filter=paid, or * for all messages. A long text is
+    // shortened. It is nothing until a scan of version 0.8.0 or later has opened the name.
+    std::optional<std::string> selection;
+    // The physical offset that it has committed.
+    std::int64_t offset;
+    // The size of the log after that offset, in bytes.
+    std::uint64_t lag_bytes;
+    // The reason why no scan can continue at that offset, or nothing.
+    std::optional<std::string> problem;
+};
+
 // A part of a list of jobs.
 struct JobPage {
     // The jobs. There can be none, although more follow.
@@ -1164,6 +1206,23 @@ inline std::vector<WorkerInfo> copy(const std::shared_ptr<cairn_worker_list> &li
             it.process,
             parts<cairn_str>(cairn_worker_list_topics, list.get(), index, it.topics_count),
             parts<cairn_str>(cairn_worker_list_running, list.get(), index, it.running_count),
+        });
+    }
+    return all;
+}
+
+inline std::vector<FollowerInfo> copy(const std::shared_ptr<cairn_follower_list> &list) {
+    std::vector<FollowerInfo> all;
+    for (std::size_t index = 0; index < cairn_follower_list_len(list.get()); index++) {
+        const auto it = element<cairn_follower>(cairn_follower_list_get, list.get(), index);
+        all.push_back({
+            it.is_open != 0,
+            copy(it.name),
+            unless_empty(it.topic),
+            unless_empty(it.selection),
+            it.offset,
+            it.lag_bytes,
+            unless_empty(it.problem),
         });
     }
     return all;
@@ -1490,6 +1549,13 @@ public:
                                               from, nullptr));
     }
 
+    // Follows a topic from the bookmark of an earlier tail or cursor on. With the empty text, it
+    // begins at the oldest message. Fails if the log before the bookmark is no longer the same.
+    Tail follow(std::string_view topic, std::string_view bookmark) const {
+        return Tail(detail::ask<cairn_tail *>(cairn_tail_open_bookmark, get(), detail::text(topic),
+                                              detail::text(bookmark), nullptr));
+    }
+
     // Like messages_from, but allocates nothing for a message.
     Cursor cursor(std::int64_t from = 0) const {
         return {detail::ask<cairn_cursor *>(cairn_cursor_open, get(), from), false};
@@ -1504,6 +1570,13 @@ public:
                         std::string_view filter = {}) const {
         return {detail::ask<cairn_cursor *>(cairn_cursor_open_topic, get(), detail::text(topic),
                                             from, detail::filter(filter).get()),
+                false};
+    }
+
+    Cursor topic_cursor(std::string_view topic, std::string_view bookmark,
+                        std::string_view filter = {}) const {
+        return {detail::ask<cairn_cursor *>(cairn_cursor_open_bookmark, get(), detail::text(topic),
+                                            detail::text(bookmark), detail::filter(filter).get()),
                 false};
     }
 
@@ -1973,6 +2046,23 @@ public:
     bool unsubscribe(std::string_view group, std::string_view topic) {
         return detail::ask<bool>(cairn_store_unsubscribe, get(), detail::text(group),
                                  detail::text(topic));
+    }
+
+    // Lists the names under which programs scan the log, sorted by name, each with its selection,
+    // position and lag.
+    std::vector<FollowerInfo> followers() const {
+        const std::shared_ptr<cairn_follower_list> list(
+            detail::ask<cairn_follower_list *>(cairn_store_followers, get()),
+            cairn_follower_list_free);
+        return detail::copy(list);
+    }
+
+    // Deletes a name, so that it no longer keeps log files.
+    //
+    // name is the name of a scan. Returns whether there was such a name. Fails with
+    // CAIRN_STATUS_STORE_LOCKED if a scan holds the name.
+    bool delete_follower(std::string_view name) const {
+        return detail::ask<bool>(cairn_store_delete_follower, get(), detail::text(name));
     }
 
     // Deletes log files that are older than file_reserved_time_hours, and the oldest ones while the

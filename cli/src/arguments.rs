@@ -310,12 +310,17 @@ pub(crate) struct Cat {
     pub(crate) follow: bool,
     /// Continue where the last command with this name has stopped, and save the new position
     ///
-    /// A new name begins with the oldest message, and --from-offset sets its position. Only durable
-    /// messages are printed, also with --json. A pipe gets each when its reader has read the one
-    /// before. After a kill, the messages of the last 200 ms can be printed again. On macOS, pipes
-    /// have the same limits as for consume.
+    /// A new name begins with the oldest message, and --from-offset sets its position. Without that
+    /// option, the command fails if the name has had another topic, queue, key or filter.
+    ///
+    /// Only durable messages are printed, also with --json. A pipe or a Unix socket gets each when
+    /// its reader has read the one before. After a kill, the messages of the last 200 ms can be
+    /// printed again. On macOS, pipes have the same limits as for consume.
     #[arg(long, conflicts_with_all = ["reverse", "last", "after_offset", "from_queue_offset"])]
     pub(crate) name: Option<String>,
+    /// Let a new name begin at the end of the log; this does not move a name that has a position
+    #[arg(long, requires = "name", conflicts_with = "from_offset")]
+    pub(crate) new_at_end: bool,
     /// With --json, also print the messages of a pack or an inner batch one by one, and none
     /// compressed
     #[arg(long)]

@@ -34,7 +34,7 @@ impl Failure {
 
     /// A failed write to the output. A closed pipe becomes [`Self::ClosedPipe`].
     pub(crate) fn write(what: impl std::fmt::Display, error: &io::Error) -> Self {
-        if error.kind() == io::ErrorKind::BrokenPipe {
+        if matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset) {
             return Self::ClosedPipe;
         }
         Self::failed(what, error)

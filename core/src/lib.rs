@@ -123,9 +123,9 @@ use cairnlog_log::{collections, files, filter, options, runtime, sys, types};
 pub use backup::{BackupReport, backup, backup_with_progress};
 pub use cairnlog_log::internals::{Entries, LogEntry};
 pub use cairnlog_log::{
-    ANY_QUEUE, AppendFuture, Batch, Completion, CompletionSink, FollowerInfo, MessageView,
-    OnDamage, Pending, RecoveryReport, RemovedFiles, Scan, ScanOptions, StoreCheckpoint,
-    encode_batch, encode_batch_item,
+    ANY_QUEUE, AppendFuture, Batch, Bookmark, Completion, CompletionSink, FollowerInfo,
+    MessageView, OnDamage, Pending, RecoveryReport, RemovedFiles, Scan, ScanOptions,
+    StoreCheckpoint, encode_batch, encode_batch_item,
 };
 pub use delivery::delay::{DelayQuery, DelayedMessage, DelayedMessages, Schedule};
 pub use delivery::group::{

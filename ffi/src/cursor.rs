@@ -7,6 +7,7 @@ use engine::bindings::{Call, Origin, ReadAhead, ReadInto, Source, StoreHandle};
 use engine::{Error, MessageView, PhysicalOffset, Result, Status};
 
 use crate::arguments::{invalid, null_argument, physical_offset, queue_offset, wait_limit};
+use crate::bookmark::cairn_bookmark;
 use crate::boundary;
 use crate::error::cairn_error;
 use crate::fence::Fence;
@@ -109,6 +110,13 @@ impl cairn_cursor {
         let _inside = self.fence.enter();
         self.check()?;
         self.reader.prepare_commit(offset)?()
+    }
+
+    /// The bookmark of an offset, or else of all that the cursor has returned.
+    fn bookmark(&self, offset: Option<PhysicalOffset>) -> Result<cairn_bookmark> {
+        let _inside = self.fence.enter();
+        self.check()?;
+        self.reader.bookmark(offset).map(cairn_bookmark::from)
     }
 
     /// Replaces the messages with the next ones.
@@ -232,6 +240,32 @@ pub unsafe extern "C" fn cairn_cursor_open_topic(
         let filter = cairn_filter::engine_filter(optional!(filter));
         let _inside = store.fence.enter();
         out_cursor.give(cairn_cursor::new(store, store.opened.follow(topic, from, filter)?));
+        Ok(())
+    })
+}
+
+/// Like `cairn_cursor_open_topic`, from a bookmark on. Arguments and errors are those of
+/// `cairn_tail_open_bookmark`.
+#[cfg(not(cairnlog_lite))]
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_cursor_open_bookmark(
+    store: *const cairn_store,
+    topic: cairn_str,
+    bookmark: cairn_str,
+    filter: *const cairn_filter,
+    out_cursor: *mut *mut cairn_cursor,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_cursor = require!(out out_cursor).clear();
+        let store = require!(store);
+        let topic = text!(topic, TopicIllegal);
+        let bookmark = text!(bookmark, InvalidArgument);
+        let filter = cairn_filter::engine_filter(optional!(filter));
+        let _inside = store.fence.enter();
+        let tail = crate::bookmark::follow_from(&store.opened, topic, bookmark, filter)?;
+        out_cursor.give(cairn_cursor::new(store, tail));
         Ok(())
     })
 }
@@ -378,10 +412,49 @@ pub unsafe extern "C" fn cairn_cursor_keep(
 
 /// Returns the offset at which the next read continues, after all messages that the cursor has
 /// returned. It is a queue offset after `cairn_cursor_open_queue`, and otherwise a physical offset.
-/// Keep it to open a cursor there after a restart. NULL gives -1.
+/// To resume after a restart, `cairn_cursor_bookmark` is safer. NULL gives -1.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_cursor_offset(cursor: *const cairn_cursor) -> i64 {
     value!(-1, |cursor| cursor.reader.position().cast_signed())
+}
+
+/// Gives the position after all messages that the cursor has returned or filtered out. To resume
+/// there, pass its text in `cairn_scan_options`, or to `cairn_cursor_open_bookmark`. With
+/// `until_time`, it is before the first later message.
+///
+/// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for a reverse cursor and for that of a queue, and
+/// `CAIRN_STATUS_STORE_CLOSED` if its store is closed.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_cursor_bookmark(
+    cursor: *const cairn_cursor,
+    out_bookmark: *mut cairn_bookmark,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_bookmark = require!(out out_bookmark);
+        out_bookmark.set(require!(cursor).bookmark(None)?);
+        Ok(())
+    })
+}
+
+/// Like `cairn_cursor_bookmark`, only for the messages before a physical offset, such as the
+/// `end_offset` of the last one that you have handled. It refuses the same offsets as
+/// `cairn_cursor_commit_to`.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_cursor_bookmark_at(
+    cursor: *const cairn_cursor,
+    offset: i64,
+    out_bookmark: *mut cairn_bookmark,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_bookmark = require!(out out_bookmark);
+        let cursor = require!(cursor);
+        out_bookmark.set(cursor.bookmark(Some(physical_offset(offset, "offset")?))?);
+        Ok(())
+    })
 }
 
 /// Saves the position of a cursor with a name, and syncs it. The next cursor with that name begins

@@ -53,6 +53,8 @@ pub mod scan_options;
 
 pub mod cursor;
 
+pub mod bookmark;
+
 pub mod delays;
 
 // Consumer groups

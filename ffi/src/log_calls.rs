@@ -4,6 +4,7 @@
 
 use crate::arguments;
 use crate::error::cairn_error;
+use crate::log_results::cairn_follower_list;
 use crate::status::cairn_status;
 use crate::store::cairn_store;
 use crate::text::cairn_str;
@@ -28,6 +29,50 @@ pub unsafe extern "C" fn cairn_store_next_queue_offset(
         let _inside = store.fence.enter();
         let result = store.writer()?.next_queue_offset(topic, queue_id);
         out_offset.set(result.to_i64());
+        Ok(())
+    })
+}
+
+/// Lists the names under which programs scan the log, sorted by name, each with its selection,
+/// position and lag.
+///
+/// Free the list with `cairn_follower_list_free`. The store can be open for reading only.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_store_followers(
+    store: *const cairn_store,
+    out_list: *mut *mut cairn_follower_list,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_list = require!(out out_list).clear();
+        let store = require!(store);
+        let _inside = store.fence.enter();
+        let result = store.opened.followers()?;
+        out_list.give(cairn_follower_list { items: result });
+        Ok(())
+    })
+}
+
+/// Deletes a name, so that it no longer keeps log files.
+///
+/// `name` is the name of a scan. `*out_found` says whether there was such a name. The store can be
+/// open for reading only. Gives `CAIRN_STATUS_STORE_LOCKED` if a scan holds the name.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_store_delete_follower(
+    store: *const cairn_store,
+    name: cairn_str,
+    out_found: *mut bool,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_found = require!(out out_found);
+        let store = require!(store);
+        let name = text!(name, InvalidArgument);
+        let _inside = store.fence.enter();
+        let result = store.opened.delete_follower(name)?;
+        out_found.set(result);
         Ok(())
     })
 }

@@ -2,11 +2,60 @@
 //!
 //! `make generated` writes this file from tools/bindings/table.py.
 
+use crate::arguments::element;
+use crate::boundary;
 use crate::open_struct::OpenStruct;
+use crate::status::cairn_status;
 use crate::text::cairn_str;
 
 /// The number of elements in `append_latency_counts`.
 pub const CAIRN_LATENCY_CLASSES: usize = 13;
+
+/// A name under which a program scans the log.
+#[derive(Debug, Clone, Copy)]
+#[repr(C)]
+pub struct cairn_follower {
+    /// Set by `CAIRN_FOLLOWER_INIT`.
+    pub struct_size: u32,
+    /// Whether a scan holds the name. 1 or 0.
+    pub is_open: u32,
+    /// The name. Valid until you free the object from which you have the struct.
+    pub name: cairn_str,
+    /// The only topic that it reads, or empty. Valid until you free the object from which you have
+    /// the struct.
+    pub topic: cairn_str,
+    /// What it selects, such as `topic=orders filter=paid`, or `*` for all messages. A long text is
+    /// shortened. It is empty until a scan of version 0.8.0 or later has opened the name. Valid
+    /// until you free the object from which you have the struct.
+    pub selection: cairn_str,
+    /// The physical offset that it has committed.
+    pub offset: i64,
+    /// The size of the log after that offset, in bytes.
+    pub lag_bytes: u64,
+    /// The reason why no scan can continue at that offset, or empty. Valid until you free the
+    /// object from which you have the struct.
+    pub problem: cairn_str,
+}
+
+// SAFETY: the struct has only numbers and raw pointers, without padding.
+unsafe impl OpenStruct for cairn_follower {
+    const MIN_SIZE: usize = size_of::<cairn_follower>();
+}
+
+impl From<&engine::FollowerInfo> for cairn_follower {
+    fn from(it: &engine::FollowerInfo) -> Self {
+        Self {
+            struct_size: size_of::<cairn_follower>() as u32,
+            is_open: u32::from(it.is_open),
+            name: cairn_str::of(it.name.as_bytes()),
+            topic: cairn_str::of_optional(it.topic.as_deref()),
+            selection: cairn_str::of_optional(it.selection.as_deref()),
+            offset: it.offset.to_i64(),
+            lag_bytes: it.lag_bytes,
+            problem: cairn_str::of_optional(it.problem_text.as_deref()),
+        }
+    }
+}
 
 /// What opening a store has found and done, or would do.
 #[derive(Debug, Clone, Copy)]
@@ -154,4 +203,39 @@ impl From<&engine::StoreStats> for cairn_store_stats {
             expired: it.expired,
         }
     }
+}
+
+/// A list of `cairn_follower`. Later changes of the store do not change it.
+pub struct cairn_follower_list {
+    pub(crate) items: Vec<engine::FollowerInfo>,
+}
+
+/// Returns the number of elements in the list.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_follower_list_len(list: *const cairn_follower_list) -> usize {
+    value!(0, |list| list.items.len())
+}
+
+/// Gives an element of the list. `index` counts from 0. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if
+/// there is none.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_follower_list_get(
+    list: *const cairn_follower_list,
+    index: usize,
+    out_value: *mut cairn_follower,
+) -> cairn_status {
+    boundary!({
+        let out_value = require!(struct out_value);
+        let it = element(&require!(list).items, index)?;
+        out_value.write(cairn_follower::from(it));
+        Ok(())
+    })
+}
+
+/// Frees the list.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_follower_list_free(list: *mut cairn_follower_list) {
+    // SAFETY: the caller gives the same guarantee.
+    unsafe { boundary::free(list) }
 }

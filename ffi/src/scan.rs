@@ -44,8 +44,9 @@ pub type cairn_skipped_callback =
 /// If a body cannot be decompressed, the callback gets its message with NULL in `body.data`. The
 /// scan continues, and gives `CAIRN_STATUS_CORRUPTION` when it returns.
 ///
-/// A delayed message appears when it is due, and that of a transaction at its commit. The store's
-/// own records appear only if you name their topic. `cairn_store_read_log` gives all records.
+/// A delayed message appears when it is due, and that of a transaction at its commit. Retries, dead
+/// letters and the store's own records appear only if you name their topic. `cairn_store_read_log`
+/// gives all records.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_scan(

@@ -3,6 +3,7 @@
 use engine::{OnDamage, Result, Scan, ScanOptions, Status};
 
 use crate::arguments::{invalid, physical_offset};
+use crate::bookmark::bookmark_of;
 use crate::filter::cairn_filter;
 use crate::open_struct::{self, OpenStruct};
 use crate::store::cairn_store;
@@ -69,15 +70,25 @@ pub struct cairn_scan_options {
     /// saves. It has 1 to 127 letters, digits, `%`, `-`, `_` and `|`. Empty for none.
     ///
     /// The cursor begins at the saved position, and with a new name at the oldest message. A
-    /// `from_offset` that is not NULL replaces the position at once. The cursor returns only
-    /// durable messages, and cannot be a reverse one. It holds the name until it is freed or its
-    /// store is closed. Meanwhile, others get `CAIRN_STATUS_STORE_LOCKED`.
+    /// `from_offset` that is not NULL replaces the position at once, and so does a bookmark. Without
+    /// these, the call gives `CAIRN_STATUS_INVALID_ARGUMENT` if the name has had another topic, key
+    /// or filter.
+    ///
+    /// The cursor returns only durable messages, and cannot be a reverse one. It holds the name
+    /// until it is freed or its store is closed. Meanwhile, others get `CAIRN_STATUS_STORE_LOCKED`.
     pub name: cairn_str,
     /// If this is not 0, the scan returns each pack or inner batch as one message, and cannot begin
     /// inside one. `unpack` must then be 0.
     pub whole_packs: u32,
     /// Must be 0.
     pub reserved_2: u32,
+    /// The text of the `cairn_bookmark` at which the scan begins. Empty for none. The scan cannot be
+    /// a reverse one, or have another `from_offset` than 0.
+    pub bookmark: cairn_str,
+    /// The physical offset at which a new name begins, such as the end of the log, or NULL. It does
+    /// not move a name that has a position. Without a name, it counts if the scan has neither a
+    /// bookmark nor a `from_offset`.
+    pub initial_offset: *const i64,
 }
 
 // SAFETY: the struct has only numbers and raw pointers, without padding.
@@ -115,6 +126,10 @@ pub(crate) unsafe fn open_scan(
     let key = unsafe { given.key.text("key", Status::InvalidArgument) }?;
     // SAFETY: the caller guarantees that this is readable for its length.
     let name = unsafe { given.name.text("name", Status::InvalidArgument) }?;
+    // SAFETY: the caller guarantees that this is readable for its length.
+    let bookmark = unsafe { given.bookmark.text("bookmark", Status::InvalidArgument) }?;
+    // SAFETY: the caller guarantees that this is null or readable.
+    let initial = unsafe { given.initial_offset.as_ref() };
 
     if !name.is_empty() && !can_commit {
         return Err(invalid("only a cursor can have a name, because a callback cannot commit")
@@ -139,6 +154,9 @@ pub(crate) unsafe fn open_scan(
     options.until_time = until_time.copied();
     options.filter = filter.map(|filter| cairn_filter::engine_filter(Some(filter)));
     options.from_offset = from_offset.map(|it| physical_offset(*it, "from_offset")).transpose()?;
+    options.bookmark = bookmark_of(bookmark)?;
+    options.initial_offset =
+        initial.map(|it| physical_offset(*it, "initial_offset")).transpose()?;
     options.until = until.map(|it| physical_offset(*it, "until")).transpose()?;
     options.on_damage = match given.on_damage {
         known if known == cairn_on_damage::Fail as i32 => OnDamage::Fail,

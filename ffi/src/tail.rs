@@ -5,9 +5,10 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use engine::bindings::{Source, StoreHandle};
-use engine::{Error, Result, Status};
+use engine::{Error, PhysicalOffset, Result, Status};
 
 use crate::arguments::{invalid, physical_offset, queue_offset, wait_limit};
+use crate::bookmark::{cairn_bookmark, follow_from};
 use crate::boundary;
 use crate::error::cairn_error;
 use crate::fence::Fence;
@@ -85,8 +86,7 @@ impl cairn_tail {
 
     /// The first offset and the end of the queue or log. Fails if the store was closed.
     fn range(&self) -> Result<(i64, i64)> {
-        let closed = || Error::new(Status::StoreClosed, "the store was closed");
-        let store = self.store.upgrade().ok_or_else(closed)?;
+        let store = self.store.upgrade().ok_or_else(was_closed)?;
         let Some((topic, queue_id)) = &self.queue else {
             return Ok(log_range(&store));
         };
@@ -120,16 +120,28 @@ impl cairn_tail {
         Ok(cairn_batch::of_queue(outcome as i32, messages, next_offset, range))
     }
 
+    fn bookmark(&self) -> Result<cairn_bookmark> {
+        let guard = self.acquire(Duration::MAX);
+        let is_open = self.store.upgrade().is_some_and(|store| !store.is_closed());
+        let tail = guard.tail.as_ref().filter(|_| is_open).ok_or_else(was_closed)?;
+        tail.bookmark_before(PhysicalOffset::new(tail.resume_at())).map(cairn_bookmark::from)
+    }
+
     fn offset(&self) -> i64 {
         self.offset.load(Ordering::Acquire)
     }
 }
 
+fn was_closed() -> Error {
+    Error::new(Status::StoreClosed, "the store was closed")
+}
+
 /// Makes a tail that begins at a queue offset. The queue need not exist yet. `filter` can be NULL
 /// for all messages.
 ///
-/// Unless the store is a reader or a cluster, the tail returns only durable messages. It asks for
-/// their sync and waits for it, also with a timeout of 0. `read_uncommitted` turns that off.
+/// Except on a cluster or in the store of a broker, the tail returns only durable messages. It asks
+/// for their sync and waits for it, also with a timeout of 0: in a reader, for at most 3 seconds.
+/// `read_uncommitted` turns that off.
 ///
 /// If messages that the tail has not returned are gone, this call or `cairn_tail_next` gives
 /// `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`, unless `strict_tail` is off. So does this call if the
@@ -188,6 +200,34 @@ pub unsafe extern "C" fn cairn_tail_open_topic(
     })
 }
 
+/// Like `cairn_tail_open_topic`, from the text of a `cairn_bookmark` on. The empty text means the
+/// oldest message.
+///
+/// Gives `CAIRN_STATUS_CORRUPTION` if the log before the bookmark is no longer the same, and
+/// `CAIRN_STATUS_INVALID_ARGUMENT` if the text is no bookmark.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_tail_open_bookmark(
+    store: *const cairn_store,
+    topic: cairn_str,
+    bookmark: cairn_str,
+    filter: *const cairn_filter,
+    out_tail: *mut *mut cairn_tail,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_tail = require!(out out_tail).clear();
+        let store = require!(store);
+        let topic = text!(topic, TopicIllegal);
+        let bookmark = text!(bookmark, InvalidArgument);
+        let filter = cairn_filter::engine_filter(optional!(filter));
+        let _inside = store.fence.enter();
+        let tail = Box::new(follow_from(&store.opened, topic, bookmark, filter)?);
+        out_tail.give(cairn_tail::new(store, None, tail));
+        Ok(())
+    })
+}
+
 /// Reads the next messages, at most `max_messages`. If there is none yet, waits for the first one
 /// only.
 ///
@@ -221,6 +261,27 @@ pub unsafe extern "C" fn cairn_tail_next(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_tail_offset(tail: *const cairn_tail) -> i64 {
     value!(-1, |tail| tail.offset())
+}
+
+/// Gives the position after all messages that the tail has returned or filtered out, for
+/// `cairn_tail_open_bookmark`. If another thread reads the tail, this waits for the end of its call.
+///
+/// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for the tail of a queue, and `CAIRN_STATUS_STORE_CLOSED`
+/// if its store is closed.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_tail_bookmark(
+    tail: *const cairn_tail,
+    out_bookmark: *mut cairn_bookmark,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_bookmark = require!(out out_bookmark);
+        let tail = require!(tail);
+        let _inside = tail.fence.enter();
+        out_bookmark.set(tail.bookmark()?);
+        Ok(())
+    })
 }
 
 /// Frees a tail. Its batches stay valid.

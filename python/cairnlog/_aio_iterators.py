@@ -139,7 +139,7 @@ class AsyncScan(AsyncTail):
     :meth:`AsyncReadableStore.follow`. It reads up to 1 MiB of older messages at a time. While you
     take these, it lets other tasks run every few milliseconds.
 
-    A new name, or one with a ``from_offset``, is saved on another thread. An error of that is
+    A new name, or one that gets a position, is saved on another thread. An error of that is
     raised by ``async with``, or else by the first read."""
 
     _tail: Scan
@@ -158,6 +158,11 @@ class AsyncScan(AsyncTail):
         """The physical offset at which the next read begins. A new iterator with the same options
         that begins there returns the rest."""
         return super().offset
+
+    @property
+    def bookmark(self) -> str:
+        """The position as a text that you can save anywhere, as :attr:`cairnlog.Scan.bookmark`."""
+        return self._tail.bookmark
 
     @property
     def skipped(self) -> list[range]:
@@ -297,10 +302,11 @@ def log_iterator[**P](
 def _named(store: Any, name: str, begin: partial[Scan]) -> Scan:
     """Opens a scan with a name. To save a position needs syncs, so another thread does that."""
     from_offset = begin.args[0] if begin.args else begin.keywords.get("from_offset")
-    is_being_opened = store._openings.has(name)
-    if from_offset is None and not is_being_opened and store._native._has_name(name):
+    has_position = from_offset is not None or begin.keywords.get("bookmark") is not None
+    has_selection = False if store._openings.has(name) else store._native._has_selection(name)
+    if has_selection and not has_position:
         return begin()
     # This raises the errors of the other arguments at once.
     with begin(name=None) as unnamed:
-        offset = None if from_offset is None and is_being_opened else unnamed.offset
+        offset = unnamed.offset if has_position or has_selection is None else None
     return cast("Scan", _Opening(store._openings.begin(name, begin), offset))

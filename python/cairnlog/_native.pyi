@@ -353,6 +353,9 @@ class Scan:
         that begins there returns the rest.
         """
     @property
+    def bookmark(self) -> str:
+        """-"""
+    @property
     def skipped(self) -> list[range]:
         """The damaged parts of the log that `on_damage="skip"` has left out so far, also in a
         table, in the order of the scan. Each is a `range` of physical offsets.
@@ -1114,6 +1117,36 @@ class WorkerInfo:
     __hash__: ClassVar[None]  # type: ignore[assignment]
 
 @final
+class FollowerInfo:
+    """A name under which a program scans the log."""
+    @property
+    def is_open(self) -> bool:
+        """Whether a scan holds the name."""
+    @property
+    def name(self) -> str:
+        """The name."""
+    @property
+    def topic(self) -> str | None:
+        """The only topic that it reads, or None."""
+    @property
+    def selection(self) -> str | None:
+        """What it selects, such as `topic=orders filter=paid`, or `*` for all messages. A long
+        text is shortened. It is None until a scan of version 0.8.0 or later has opened the
+        name.
+        """
+    @property
+    def offset(self) -> int:
+        """The physical offset that it has committed."""
+    @property
+    def lag_bytes(self) -> int:
+        """The size of the log after that offset, in bytes."""
+    @property
+    def problem(self) -> str | None:
+        """The reason why no scan can continue at that offset, or None."""
+    def __eq__(self, other: object, /) -> bool: ...
+    __hash__: ClassVar[None]  # type: ignore[assignment]
+
+@final
 class GroupProgress:
     """The progress of a consumer group in one queue."""
     @property
@@ -1489,6 +1522,9 @@ class Metrics:
         """The damaged bytes that the scans of this store or reader have skipped. Those of other
         processes do not count.
         """
+    @property
+    def follower_lag_bytes(self) -> dict[str, int]:
+        """-"""
     def since(self, earlier: Metrics) -> Metrics:
         """What was measured since `earlier`, which comes from the same store."""
     def to_prometheus(self, store: str) -> str:
@@ -1643,6 +1679,8 @@ class ReadableStore:
         on_damage: Literal["fail", "skip"] = "fail",
         unpack: bool | None = None,
         name: str | None = None,
+        bookmark: str | None = None,
+        initial_offset: int | None = None,
     ) -> Scan:
         """Returns an iterator over the log that stops at its end.
 
@@ -1693,6 +1731,7 @@ class ReadableStore:
         topic: str | None = None,
         filter: _Filter = None,
         timeout: _Seconds | None = None,
+        bookmark: str | None = None,
     ) -> Scan:
         """Returns an iterator over the log that waits at its end for new messages.
 
@@ -1715,6 +1754,7 @@ class ReadableStore:
         topic: str | None = None,
         filter: _Filter = None,
         timeout: _Seconds | None = None,
+        bookmark: str | None = None,
     ) -> Scan:
         """Another name of `follow`."""
     def read(
@@ -1917,6 +1957,17 @@ class ReadableStore:
         Readers and the web page have only the files, which do not tell which process runs
         which job.
         """
+    def followers(self) -> list[FollowerInfo]:
+        """Lists the names under which programs scan the log, sorted by name, each with its
+        selection, position and lag.
+        """
+    def delete_follower(self, name: str) -> bool:
+        """Deletes a name, so that it no longer keeps log files.
+
+          name: the name of a scan
+
+        Returns whether there was such a name. Raises LockedError if a scan holds the name.
+        """
     # `make generated` writes up to here.
     def _backlogs_to_prometheus(self, store: str) -> str:
         """The counts of all groups in the text format of Prometheus, with the label `store`."""
@@ -1931,7 +1982,7 @@ class ReadableStore:
 
         Returns False if the time runs out.
         """
-    def _has_name(self, name: str) -> bool:
+    def _has_selection(self, name: str) -> bool | None:
         """Whether a scan has saved a position under this name."""
     def _step_to_message(
         self, call: Call, topic: str, queue_id: int, offset: int

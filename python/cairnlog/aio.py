@@ -136,6 +136,8 @@ class AsyncReadableStore:
     job = in_thread(ReadableStore.job)
     series = in_thread(ReadableStore.series)
     workers = in_thread(ReadableStore.workers)
+    followers = in_thread(ReadableStore.followers)
+    delete_follower = in_thread(ReadableStore.delete_follower)
     # `make generated` writes up to here.
 
     def jobs(

@@ -49,6 +49,7 @@ mod shutdown;
 mod skipped;
 mod steps;
 mod store;
+mod tables;
 mod tail;
 mod threads;
 mod time;

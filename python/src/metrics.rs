@@ -1,5 +1,7 @@
 //! What a store has measured since it was opened.
 
+use std::collections::BTreeMap;
+
 use cairnlog::Status;
 use pyo3::prelude::*;
 
@@ -81,6 +83,8 @@ impl<'py> FromPyObject<'_, 'py> for Metrics {
         metrics.bytes = number("bytes")?;
         metrics.refused = number("refused")?;
         metrics.skipped_bytes = number("skipped_bytes")?;
+        let lags = object.getattr("follower_lag_bytes")?.extract::<BTreeMap<String, u64>>()?;
+        metrics.follower_lag_bytes = lags.into_iter().collect();
         metrics.fenced = object.getattr("fenced")?.extract::<bool>()?.then_some(Status::Fenced);
         Ok(Self(metrics))
     }
@@ -162,6 +166,12 @@ impl Metrics {
     #[getter]
     fn skipped_bytes(&self) -> u64 {
         self.0.skipped_bytes
+    }
+
+    /// The size of the log after the position of each follower, in bytes, by its name.
+    #[getter]
+    fn follower_lag_bytes(&self) -> BTreeMap<String, u64> {
+        self.0.follower_lag_bytes.iter().cloned().collect()
     }
 
     /// What was measured since `earlier`, which comes from the same store.

@@ -20,6 +20,7 @@ pub(crate) const RESTORERS: &[(&str, Restore)] = restorers![
     JobPage,
     SeriesInfo,
     WorkerInfo,
+    FollowerInfo,
     GroupProgress,
     ListenerState,
     RemovedFiles,
@@ -36,6 +37,7 @@ pub(crate) fn add_classes(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<JobPage>()?;
     module.add_class::<SeriesInfo>()?;
     module.add_class::<WorkerInfo>()?;
+    module.add_class::<FollowerInfo>()?;
     module.add_class::<GroupProgress>()?;
     module.add_class::<ListenerState>()?;
     module.add_class::<RemovedFiles>()?;
@@ -309,6 +311,57 @@ impl WorkerInfo {
             format!("running={:?}", self.running),
         ];
         format!("WorkerInfo({})", fields.join(", "))
+    }
+}
+
+/// A name under which a program scans the log.
+#[pyclass(frozen, get_all, eq, module = "cairnlog")]
+#[derive(Clone, FromPyObject, PartialEq, Debug)]
+pub(crate) struct FollowerInfo {
+    /// Whether a scan holds the name.
+    is_open: bool,
+    /// The name.
+    name: String,
+    /// The only topic that it reads, or None.
+    topic: Option<String>,
+    /// What it selects, such as `topic=orders filter=paid`, or `*` for all messages. A long text is
+    /// shortened. It is None until a scan of version 0.8.0 or later has opened the name.
+    selection: Option<String>,
+    /// The physical offset that it has committed.
+    offset: u64,
+    /// The size of the log after that offset, in bytes.
+    lag_bytes: u64,
+    /// The reason why no scan can continue at that offset, or None.
+    problem: Option<String>,
+}
+
+impl From<&cairnlog::FollowerInfo> for FollowerInfo {
+    fn from(it: &cairnlog::FollowerInfo) -> Self {
+        Self {
+            is_open: it.is_open,
+            name: it.name.clone(),
+            topic: it.topic.clone(),
+            selection: it.selection.clone(),
+            offset: it.offset.get(),
+            lag_bytes: it.lag_bytes,
+            problem: it.problem_text.clone(),
+        }
+    }
+}
+
+#[pymethods]
+impl FollowerInfo {
+    fn __repr__(&self) -> String {
+        let fields = [
+            format!("name={:?}", self.name),
+            format!(
+                "selection={}",
+                self.selection.as_ref().map_or("None".to_owned(), |it| format!("{it:?}"))
+            ),
+            format!("offset={}", self.offset),
+            format!("lag_bytes={}", self.lag_bytes),
+        ];
+        format!("FollowerInfo({})", fields.join(", "))
     }
 }
 

@@ -1,7 +1,6 @@
 //! Iterates over the messages of the log, up to its end or following it.
 
 use std::ops::Range;
-use std::sync::Arc;
 use std::time::Duration;
 
 use cairnlog::bindings::{self, BorrowedMessage, ReadAhead, ReadInto, Step, Taken};
@@ -115,8 +114,23 @@ impl Scan {
     fn commit_at(&self, py: Python<'_>, offset: Option<PhysicalOffset>) -> PyResult<()> {
         self.reader.check_open(py)?;
         // No read waits for the sync.
-        let commit = self.reader.look(py, |reader| reader.prepare_commit(offset))?;
-        blocking::run(py, commit).or_raise(py)
+        let (commit, position, moved) = self.reader.with(py, |reader| {
+            let position = offset.map_or(reader.position(), PhysicalOffset::get);
+            let moved = reader.source.after_tables(position)?.map(ReadAhead::new);
+            let commit = match &moved {
+                Some(moved) => moved.prepare_commit(None),
+                None => reader.prepare_commit(offset),
+            };
+            Ok((commit?, position, moved))
+        })?;
+        blocking::run(py, commit).or_raise(py)?;
+        let Some(moved) = moved else { return Ok(()) };
+        self.reader.with(py, |reader| {
+            if reader.position() == position {
+                *reader = moved;
+            }
+            Ok(())
+        })
     }
 }
 
@@ -127,6 +141,18 @@ impl Scan {
     #[getter]
     fn offset(&self, py: Python<'_>) -> PyResult<u64> {
         self.reader.look(py, |reader| Ok(reader.position()))
+    }
+
+    /// The position after the messages that the scan has returned or filtered out, as a short ASCII
+    /// text that you can save anywhere. `scan` and `follow` resume there, and raise CorruptionError
+    /// if the log before it is no longer the same, as after a restore or a power failure.
+    ///
+    /// With `until_time`, it is before the first later message. A table does not move it. A reverse
+    /// scan raises InvalidArgumentError.
+    #[getter]
+    fn bookmark(&self, py: Python<'_>) -> PyResult<String> {
+        self.reader.check_open(py)?;
+        self.reader.with(py, |reader| Ok(reader.bookmark(None)?.to_string()))
     }
 
     /// The damaged parts of the log that `on_damage="skip"` has left out so far, also in a table,
@@ -187,6 +213,9 @@ impl Scan {
 
     /// Saves the position of a scan with a `name`, and syncs it. The next scan with that name
     /// begins after the messages that this one has returned or filtered out.
+    ///
+    /// If the scan was taken as a table since its last message, this saves the end of that table,
+    /// and moves the scan there. It raises InvalidArgumentError if no table was read to its end.
     ///
     /// Raises InvalidArgumentError if the scan has no name. Raises CorruptionError if a repair has
     /// cut the log since the scan began, or its file was deleted.
@@ -250,7 +279,11 @@ impl Scan {
 
     /// Lets polars, DuckDB, pyarrow and pandas read the scan as a table, through Arrow's PyCapsule
     /// interface. Each call gives a new stream, from `offset` to the end that the scan has without
-    /// a wait. It does not move the scan, and the store must stay open until it is read.
+    /// a wait. It does not move the scan, and the store must stay open until it is read. With a
+    /// `name`, all streams have the same end until the next `commit`.
+    ///
+    /// With `on_damage="skip"`, it leaves out a message whose body cannot be decompressed, and adds
+    /// it to `skipped`.
     ///
     /// The columns have the names of the fields of `MessageView`. The times are `store_timestamp`
     /// and `born_timestamp`. `body` is binary, and in other fields, bytes that are not UTF-8 are
@@ -262,11 +295,11 @@ impl Scan {
         requested_schema: Option<&Bound<'py, PyAny>>,
     ) -> PyResult<Bound<'py, PyCapsule>> {
         let _ = requested_schema;
-        let scan = self.reader.with(py, |reader| {
-            reader.source.continued_at(PhysicalOffset::new(reader.position()))
+        let stream = self.reader.with(py, |reader| {
+            let position = reader.position();
+            reader.source.stream_at(position)
         })?;
-        let store = Arc::clone(self.reader.store.get().opened());
-        arrow::stream_of(py, store, scan, self.skipped.clone())
+        arrow::capsule_of(py, stream)
     }
 
     fn __iter__(slf: Py<Self>) -> Py<Self> {

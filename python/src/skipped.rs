@@ -15,6 +15,11 @@ impl Skipped {
         }
     }
 
+    /// Adds a message that a table has left out.
+    pub(crate) fn add_record(&self, record: &cairnlog::RecordView<'_>) {
+        self.lock().insert((record.physical_offset().get(), record.end_offset().get()));
+    }
+
     pub(crate) fn ascending(&self) -> Vec<(u64, u64)> {
         self.lock().iter().copied().collect()
     }

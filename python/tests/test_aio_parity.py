@@ -125,6 +125,8 @@ TABLE: list[Callable[[Any], Any]] = [
     lambda store: store.subscribe("mail", "nothing", None),
     lambda store: store.groups(),
     lambda store: store.workers("nobody"),
+    lambda store: store.followers(),
+    lambda store: store.delete_follower("nobody"),
     lambda store: store.commit_offset("billing", "orders", 0, 0),
     lambda store: store.consumer_offset("billing", "orders", 0),
     lambda store: store.persist_offsets(),

@@ -384,6 +384,7 @@ def test_metrics_are_exported_to_prometheus(open_store: OpenStore) -> None:
     store = open_store(flush_mode="sync")
     for _ in range(3):
         store.append("orders", b"20 pears")
+    store.scan(name="uplink").close()
     metrics = store.metrics()
     assert (metrics.messages, metrics.append.count, metrics.group_size.sum) == (3, 3, 3)
     assert 0 < metrics.sync.quantile(0.5) <= metrics.sync.max

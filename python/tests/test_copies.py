@@ -45,6 +45,8 @@ def every_result(store: Store) -> list[Any]:
         page = store.job_page("senders", "mails", "retrying")
         results += [page, *page.jobs, *page.jobs[0].errors, *store.series()]
         results += store.workers("senders")
+        store.scan(name="uplink").close()
+        results += store.followers()
     with store.subscribe("billing", "orders", print) as push:
         return [*results, peer, push.state()]
 

@@ -72,6 +72,8 @@ USES: dict[str, Callable[[Store], Any]] = {
     "job_page": lambda store: store.job_page("billing", "orders", "ready"),
     "job_page_with_key": lambda store: store.job_page_with_key("billing", "orders", "ready", "k"),
     "series": lambda store: store.series(),
+    "followers": lambda store: store.followers(),
+    "delete_follower": lambda store: store.delete_follower("uplink"),
     "workers": lambda store: store.workers("billing"),
     "pause": lambda store: store.pause("billing"),
     "resume": lambda store: store.resume("billing"),

@@ -170,9 +170,10 @@ def test_a_pack_is_one_job_through_a_delay_a_retry_and_a_dead_letter(open_store)
     assert store.cancel("orders", key="later")
     settle(store)
     # No record of the store has the mark without the body.
-    scan = store.scan(unpack=True, on_damage="skip")
-    assert len(list(scan)) > len(BODIES)
-    assert scan.skipped == []
+    for topic in (None, "%RETRY%billing", "%DLQ%billing"):
+        scan = store.scan(topic=topic, unpack=True, on_damage="skip")
+        assert len(list(scan)) >= len(BODIES)
+        assert scan.skipped == []
 
 
 def test_transactions_and_series_are_compressed(store):

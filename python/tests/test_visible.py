@@ -46,15 +46,15 @@ def test_a_scan_has_no_message_that_was_taken_back_or_is_not_due(store: Store) -
             assert "not due" in texts(source.read_log(0, max_messages=99))
 
 
-def test_a_scan_has_retries_and_dead_letters_with_the_id_of_their_job(store: Store) -> None:
+def test_retries_and_dead_letters_have_the_id_of_their_job(store: Store) -> None:
     job = store.append("mails", "welcome")
     with store.consumer("senders", "mails", max_reconsume_times=1) as consumer:
         for _ in range(2):
             (delivery,) = consumer.poll(1, LONG)
             delivery.retry_later(delay=0.001)
-    _, *copies = store.scan()
-    assert [copy.topic for copy in copies] == ["%RETRY%senders", "%DLQ%senders"]
-    for copy in copies:
+    assert [message.topic for message in store.scan()] == ["mails"]
+    for topic in ("%RETRY%senders", "%DLQ%senders"):
+        (copy,) = store.scan(topic=topic)
         assert (copy.property("CAIRN_JOB") or copy.property("ORIGIN_MESSAGE_ID")) == job.id
 
 

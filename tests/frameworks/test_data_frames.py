@@ -10,10 +10,10 @@ from itertools import islice
 
 import pytest
 
-from cairnlog import ClosedError, Message, OffsetError, Store
+from cairnlog import ClosedError, InvalidArgumentError, Message, OffsetError, Store
 from cairnlog.aio import AsyncStore
 from harness.pages import blocks
-from harness.unchecked_records import rewrite
+from harness.unchecked_records import append_unreadable, rewrite
 
 pytestmark = pytest.mark.part("data-frames")
 
@@ -174,3 +174,54 @@ def test_an_error_of_the_scan_reaches_the_caller(pyarrow, store):
     scan.close()
     with pytest.raises(ClosedError):
         pyarrow.table(scan)
+
+
+def test_a_commit_saves_the_end_of_a_table(pyarrow, store):
+    duckdb = importlib.import_module("duckdb")
+    with store.scan(topic="orders", name="export") as orders:
+        assert duckdb.sql("SELECT count(*) FROM orders").fetchall() == [(103,)]
+        store.append("orders", "later")
+        assert len(importlib.import_module("polars").DataFrame(orders)) == 103
+        orders.commit()
+        assert pyarrow.table(orders)["body"].to_pylist() == [b"later"]
+    with store.scan(topic="orders", name="export") as orders:
+        assert [message.text() for message in orders] == ["later"]
+
+
+def test_a_commit_needs_a_whole_table_unless_a_message_was_read(pyarrow, store):
+    with store.scan(name="export") as scan:
+        assert pyarrow.RecordBatchReader.from_stream(scan).schema
+        with pytest.raises(InvalidArgumentError, match="read to its end"):
+            scan.commit()
+        assert len(pyarrow.table(scan)) == 203
+        first = next(scan)
+        scan.commit()
+    assert store.followers()[0].offset == first.end_offset
+
+
+def test_an_event_loop_commits_a_table(pyarrow, store):
+    async def export():
+        async with AsyncStore(store).scan(name="export") as scan:
+            table = await asyncio.to_thread(pyarrow.table, scan)
+            await scan.commit()
+            return len(table), [message async for message in scan]
+
+    assert [asyncio.run(export()) for _ in range(2)] == [(203, []), (0, [])]
+
+
+def test_a_table_skips_a_body_that_cannot_be_decompressed_only_on_request(pyarrow, store):
+    begin = store.max_offset
+    append_unreadable(store, "orders")
+    end = store.max_offset
+    skipping = store.scan(begin, on_damage="skip")
+    assert (len(pyarrow.table(skipping)), skipping.skipped) == (0, [range(begin, end)])
+    store.append("orders", "next")
+    assert pyarrow.table(skipping)["body"].to_pylist() == [b"next"]
+
+    with store.scan(name="export") as scan:
+        batches = pyarrow.RecordBatchReader.from_stream(scan)
+        for _ in range(2):
+            with pytest.raises(Exception, match="CORRUPTION"):
+                batches.read_next_batch()
+        with pytest.raises(InvalidArgumentError):
+            scan.commit()

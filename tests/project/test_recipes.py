@@ -141,9 +141,8 @@ def test_the_forwarder_sends_only_what_is_synced(tmp_path):
         store.flush()
         store.append("readings", "later")
         forward(tmp_path / "log", sent.extend, pytest.fail)
-        assert [message.text() for message in sent] == ["synced"]
-    forward(tmp_path / "log", sent.extend, pytest.fail)
-    assert [message.text() for message in sent] == ["synced", "later"]
+        assert [message.text() for message in sent] == ["synced", "later"]
+        assert store.positions().durable_offset == store.max_offset
 
 
 def test_the_forwarder_sends_what_replaces_a_damaged_end(tmp_path):

@@ -208,7 +208,16 @@ class Record:
 
 
 LONG = Form("long", "{0}.getLong()")
-COUNT = Value(Form("u64"), "writer.u64({0})", LONG, Form("u64"), "int", "count", "std::uint64_t")
+COUNT = Value(
+    Form("u64"),
+    "writer.u64({0})",
+    LONG,
+    Form("u64"),
+    "int",
+    "count",
+    "std::uint64_t",
+    Form("std::uint64_t"),
+)
 FLAG = Value(
     Form("u32", "u32::from({0})"),
     "writer.flag({0})",
@@ -247,6 +256,7 @@ OFFSET = Value(
     "int",
     "offset",
     "std::int64_t",
+    Form("std::int64_t"),
 )
 OPTIONAL_OFFSET = replace(
     OFFSET,

@@ -165,6 +165,35 @@ WORKER = Record(
     c="cairn_worker",
     c_list="cairn_worker_list",
 )
+FOLLOWER = Record(
+    "FollowerInfo",
+    "A name under which a program scans the log.",
+    [
+        Field("is_open", FLAG, "Whether a scan holds the name."),
+        Field("name", TEXT, "The name."),
+        Field("topic", OPTIONAL_TEXT, "The only topic that it reads, or {none}."),
+        Field(
+            "selection",
+            OPTIONAL_TEXT,
+            """What it selects, such as `topic=orders filter=paid`, or `*` for all messages. A long
+            text is shortened. It is {none} until a scan of version 0.8.0 or later has opened the
+            name.""",
+        ),
+        Field("offset", OFFSET, "The physical offset that it has committed."),
+        Field("lag_bytes", COUNT, "The size of the log after that offset, in bytes."),
+        Field(
+            "problem",
+            OPTIONAL_TEXT,
+            "The reason why no scan can continue at that offset, or {none}.",
+            source="problem_text",
+        ),
+    ],
+    c="cairn_follower",
+    c_list="cairn_follower_list",
+    is_of_log=True,
+    python_shows="name selection offset lag_bytes",
+    java_shows="name selection offset lag_bytes",
+)
 GROUP_PROGRESS = Record(
     "GroupProgress",
     "The progress of a consumer group in one queue.",
@@ -335,6 +364,7 @@ RECORDS = [
     JOB_PAGE,
     SERIES,
     WORKER,
+    FOLLOWER,
     GROUP_PROGRESS,
     LISTENER_STATE,
     REMOVED_FILES,

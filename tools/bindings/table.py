@@ -33,6 +33,7 @@ from kinds import (
 )
 from records import (
     BACKLOG,
+    FOLLOWER,
     GROUP_PROGRESS,
     JOB,
     JOB_PAGE,
@@ -465,6 +466,28 @@ CALLS = [
         java="ConsumerGroups",
         writes=True,
         is_slow=True,
+    ),
+    # Followers
+    Call(
+        "followers",
+        [],
+        """Lists the names under which programs scan the log, sorted by name, each with its
+        selection, position and lag.""",
+        list_of(record(FOLLOWER)),
+        java="ReadableStore",
+        is_readable=True,
+        is_of_log=True,
+    ),
+    Call(
+        "delete_follower",
+        [text("name", "the name of a scan")],
+        "Deletes a name, so that it no longer keeps log files.",
+        FOUND,
+        "whether there was such a name",
+        errors={"STORE_LOCKED": "a scan holds the name"},
+        java="ReadableStore",
+        is_readable=True,
+        is_of_log=True,
     ),
     # Transactions
     Call(

@@ -25,13 +25,17 @@ def write(files: Files) -> None:
     )
     files["ffi/src/log_results.rs"] = rust(
         "The structs of results that the small library has, too.",
+        "use crate::arguments::element;\n"
+        "use crate::boundary;\n"
         "use crate::open_struct::OpenStruct;\n"
+        "use crate::status::cairn_status;\n"
         "use crate::text::cairn_str;\n\n"
         "/// The number of elements in `append_latency_counts`.\n"
         "pub const CAIRN_LATENCY_CLASSES: usize = 13;\n\n"
-        + "\n".join(struct(it) for it in structs if it.is_of_log),
+        + "\n".join(struct(it) for it in structs if it.is_of_log)
+        + "".join(f"\n{list_object(it)}" for it in RECORDS if it.c_list and it.is_of_log),
     )
-    lists = "\n".join(list_object(it) for it in RECORDS if it.c_list)
+    lists = "\n".join(list_object(it) for it in RECORDS if it.c_list and not it.is_of_log)
     files["ffi/src/lists.rs"] = rust(
         "The lists of results.",
         "use crate::arguments::element;\n"
@@ -41,14 +45,16 @@ def write(files: Files) -> None:
         "use crate::status::cairn_status;\n"
         "use crate::text::cairn_str;\n\n" + lists,
     )
+    list_names = [it.c_list for it in RECORDS if it.c_list]
+    functions = "\n".join(function(it) for it in C_CALLS if it.is_of_log)
     files["ffi/src/log_calls.rs"] = rust(
         "The functions with texts and numbers that the small library has, too.",
         "use crate::arguments;\n"
         "use crate::error::cairn_error;\n"
+        f"use crate::log_results::{{{named(functions, list_names)}}};\n"
         "use crate::status::cairn_status;\n"
         "use crate::store::cairn_store;\n"
-        "use crate::text::cairn_str;\n\n"
-        + "\n".join(function(it) for it in C_CALLS if it.is_of_log),
+        "use crate::text::cairn_str;\n\n" + functions,
     )
     functions = "\n".join(function(it) for it in C_CALLS if not it.is_of_log)
     files["ffi/src/calls.rs"] = rust(
@@ -56,7 +62,7 @@ def write(files: Files) -> None:
         "use crate::arguments;\n"
         "use crate::error::cairn_error;\n"
         "use crate::jobs::{cairn_job_state, job_set};\n"
-        f"use crate::lists::{{{named(functions, [it.c_list for it in RECORDS if it.c_list])}}};\n"
+        f"use crate::lists::{{{named(functions, list_names)}}};\n"
         f"use crate::results::{{{named(functions, [it.c for it in structs])}}};\n"
         "use crate::status::cairn_status;\n"
         "use crate::store::cairn_store;\n"

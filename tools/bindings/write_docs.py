@@ -59,8 +59,9 @@ def metrics(source_file: str, owner: str) -> str:
     _, _, rest = (ROOT / source_file).read_text().partition(f"\nimpl {owner} {{\n")
     source, _, _ = rest.partition("\n}\n")
     calls = list(METRIC.finditer(source))
-    # All metrics of a type have the same labels, except that only some have a state.
-    shared = [f"`{name}`" for name in ("store", *LABEL.findall(source)) if name != "state"]
+    # All metrics of a type have the same labels, except that only some have a state or a follower.
+    names = ("store", *LABEL.findall(source))
+    shared = [f"`{name}`" for name in names if name not in ("state", "follower")]
     ends = [*(call.start() for call in calls[1:]), len(source)]
     rows = []
     for call, end in zip(calls, ends, strict=True):
@@ -74,5 +75,7 @@ def metrics(source_file: str, owner: str) -> str:
             (text or variant).lower() for text, variant in STATE.findall(source, call.end(), end)
         ]
         labels = [*shared, f"`state` ({', '.join(states)})"] if states else shared
+        if "follower" in LABEL.findall(source, call.end(), end):
+            labels = [*labels, "`follower`"]
         rows.append((f"`{name}`", kind, ", ".join(labels), f"{meaning}."))
     return table(("Metric", "Type", "Labels", "Meaning"), rows)

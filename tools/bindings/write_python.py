@@ -19,6 +19,7 @@ EXCEPTIONS = {
     "INVALID_ARGUMENT": "InvalidArgumentError",
     "NO_SUCH_TRANSACTION": "TransactionError",
     "OFFSET_OUT_OF_RANGE": "OffsetError",
+    "STORE_LOCKED": "LockedError",
 }
 
 

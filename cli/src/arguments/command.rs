@@ -62,7 +62,8 @@ pub(crate) enum Command {
     /// If the output is a pipe, a message is acknowledged when the next program has read it, and
     /// only then is the next one printed. So "| head -n 1" takes one message. A file is faster. If
     /// the program that has started the command does not begin to read within 10 seconds, it is
-    /// taken to read after the end, and its pipe counts as a file until it begins.
+    /// taken to read after the end, and its pipe counts as a file until it begins. On Linux, a Unix
+    /// stream socket counts as a pipe.
     ///
     /// Other programs can use the store at the same time if they open it with `shared`. Delayed
     /// messages that are due are delivered meanwhile.

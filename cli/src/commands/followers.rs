@@ -14,7 +14,9 @@ struct Row<'a> {
     offset: u64,
     lag_bytes: u64,
     state: &'static str,
-    problem: Option<String>,
+    topic: Option<&'a str>,
+    selection: Option<&'a str>,
+    problem: Option<&'a str>,
 }
 
 impl<'a> Row<'a> {
@@ -30,7 +32,9 @@ impl<'a> Row<'a> {
             offset: follower.offset.get(),
             lag_bytes: follower.lag_bytes,
             state,
-            problem: follower.problem.as_ref().map(ToString::to_string),
+            topic: follower.topic.as_deref(),
+            selection: follower.selection.as_deref(),
+            problem: follower.problem_text.as_deref(),
         }
     }
 }
@@ -46,7 +50,7 @@ pub(crate) fn run(command: &Followers, options: &StoreOptions) -> Outcome {
     }
     let followers = reader.followers()?;
     let mut output = Output::new();
-    output.begin_table(command.json, "name offset lag_bytes state")?;
+    output.begin_table(command.json, "name offset lag_bytes state selection")?;
     followers.iter().try_for_each(|follower| output.row(&Row::of(follower)))?;
     output.flush()?;
     for problem in followers.iter().filter_map(|it| it.problem.as_ref()).filter(|_| !command.json) {

@@ -3,7 +3,6 @@
 use std::io::{self, IsTerminal};
 
 use cairnlog::{MessageView, RecordView, StoreOptions};
-use jiff::Timestamp;
 
 use crate::arguments::Query;
 use crate::failure::{Failure, Outcome, report};
@@ -72,22 +71,14 @@ fn tell_none(command: &Query, options: &StoreOptions) -> Outcome {
 
 /// Finds one more than the user wants, to show whether there are more.
 fn by_key(log: &Snapshot, command: &Query) -> Result<Matches, Failure> {
-    let all = newest_first(None);
-    let now_ms = Timestamp::now().as_millisecond();
-    // After the clock was set back, store times are in the future, and later than the real ones.
-    let has_future_times = command.end.is_some()
-        && log.first(&all, &mut |_| true)?.is_some_and(|last| last.store_timestamp_ms() > now_ms);
-    let doubtful_end = command.end.filter(|_| has_future_times);
     let wanted = Wanted {
         topic: command.topic.as_deref(),
         key: command.key.as_deref(),
         from_time: command.begin,
-        until_time: command.end.filter(|_| !has_future_times),
-        ..all
+        until_time: command.end,
+        ..newest_first(None)
     };
-    newest(log, &wanted, limit(command).saturating_add(1), &|record| {
-        doubtful_end.is_none_or(|end| record.may_be_stored_within(i64::MIN, end, now_ms))
-    })
+    newest(log, &wanted, limit(command).saturating_add(1), &|_| true)
 }
 
 /// Finds the message with an offset message id or a unique key.

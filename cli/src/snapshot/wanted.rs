@@ -81,7 +81,16 @@ impl<'a> Wanted<'a> {
             options.topic = Some(topic);
             options.queue_id = self.queue_id;
         }
+        options.tested_later = self.untested_by_scan().join(" ");
         options
+    }
+
+    /// Describes the topic, queue and key that only [`Self::test`] selects.
+    fn untested_by_scan(&self) -> Vec<String> {
+        let topic = self.topic.filter(|_| self.scanned_topic().is_none());
+        let queue_id = topic.and(self.queue_id).map(|id| format!("queue={id}"));
+        let key = self.key.filter(|_| self.scanned_key().is_none()).map(|key| format!("key={key}"));
+        [topic.map(|topic| format!("topic={topic}")), queue_id, key].into_iter().flatten().collect()
     }
 
     /// Tests what the scan does not.

@@ -1,6 +1,9 @@
 //! `cat --name` and `followers`.
 
 use std::io::{BufRead, BufReader, Read};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::process::Child;
 
 use crate::common::*;
 
@@ -18,7 +21,8 @@ fn a_name_continues_is_listed_and_can_be_deleted() {
     append_lines(&store, "T", "a\nb\nc\n");
     assert_eq!(named(&store, &["--max", "1"]), "a\n");
     let offset = records(&store)[1]["physical_offset"].as_u64().unwrap();
-    let table = format!("name offset lag_bytes state\nuplink {offset} {} closed\n", 2 * offset);
+    let table =
+        format!("name offset lag_bytes state selection\nuplink {offset} {} closed *\n", 2 * offset);
     assert_eq!(stdout_of(&run(&["followers", &store])), table);
     assert_eq!(named(&store, &[]), "b\nc\n");
     assert_eq!(named(&store, &[]), "");
@@ -70,4 +74,58 @@ fn retain_warns_of_the_name_that_it_overtakes() {
     assert_eq!(listed(&store)[0]["state"], "overtaken");
     assert_fails(&run(&["cat", &store, "--name", "uplink"]), 1, &["retention has removed"]);
     assert_eq!(named(&store, &["--from-offset", "0", "--max", "1"]), "a reading\n");
+}
+
+#[test]
+fn a_name_keeps_its_selection_and_can_begin_at_the_end() {
+    let (_directory, store) = new_store();
+    append_lines(&store, "T", "a\n");
+    assert_eq!(named(&store, &["-t", "T", "--new-at-end"]), "");
+    append_lines(&store, "T", "b\n");
+    assert_eq!(named(&store, &["-t", "T", "--new-at-end"]), "b\n");
+    for other in [&["-t", "U"][..], &["-t", "T", "-q", "0"], &["-t", "T", "--key", "a b"], &[]] {
+        let refused = run(&[&["cat", &store, "--name", "uplink"], other].concat());
+        assert_fails(&refused, 1, &["another selection", "topic=T"]);
+    }
+    assert_eq!(named(&store, &["-t", "%LMQ%a", "--from-offset", "0"]), "");
+    assert_eq!(listed(&store)[0]["selection"], "topic=%LMQ%a");
+}
+
+/// Runs `check` for both commands that save how far their output was read. It gets one whose output
+/// is a socket, and returns how many of the three lines count as read.
+fn with_sockets(check: impl Fn(Child, UnixStream) -> usize) {
+    let lines = ["a\n", "b\n", "c\n"].map(String::from);
+    for (command, rest) in
+        [("cat", &["--name", "uplink"][..]), ("consume", &["-g", "g", "-t", "T"])]
+    {
+        let (_directory, store) = new_store();
+        append_lines(&store, "T", &lines.concat());
+        let arguments = [&[command, &store], rest].concat();
+        let (reading, writing) = UnixStream::pair().unwrap();
+        let child = cairnlog(&arguments).stdout(OwnedFd::from(writing)).spawn().unwrap();
+        let read = check(child, reading);
+        assert_eq!(stdout_of(&run(&arguments)), lines[read..].concat(), "{command}");
+    }
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux: the queue of a socket")]
+fn only_what_the_reader_of_a_socket_has_taken_is_saved() {
+    with_sockets(|mut child, mut socket| {
+        assert_eq!(socket.read(&mut [0; 100]).unwrap(), 2);
+        // The second line is then written, and only half read.
+        socket.read_exact(&mut [0]).unwrap();
+        drop(socket);
+        assert!(child.wait().unwrap().success());
+        1
+    });
+}
+
+#[test]
+#[ignore = "slow: the command waits for the first read of its parent"]
+fn a_parent_can_read_a_socket_after_the_end() {
+    with_sockets(|mut child, socket| {
+        assert!(child.wait().unwrap().success());
+        std::io::read_to_string(socket).unwrap().lines().count()
+    });
 }

@@ -56,6 +56,7 @@ pub use crate::commit_log::{
 };
 
 // Lets a scan jump over what it does not want.
+pub use crate::commit_log::TimeLimit;
 pub use crate::commit_log::{BlockIndex, Direction, Locator};
 pub use crate::filter::Selection;
 

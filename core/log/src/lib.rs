@@ -177,7 +177,7 @@ pub mod types;
 pub use append::{AppendFuture, Pending, QueueAppender};
 pub use checkpoint::StoreCheckpoint;
 pub use commit_log::recover::RecoveryReport;
-pub use commit_log::{Batch, MessageView, Scan};
+pub use commit_log::{Batch, Bookmark, MessageView, Scan};
 pub use files::codec::batch::encode_batch_item;
 pub use files::codec::batch_encoder::encode_batch;
 pub use files::codec::properties::{

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use cairnlog_log::internals::{Selection, check_none_lost, check_topic, open_tail};
-use cairnlog_log::{ReadableLog, Scan, ScanOptions};
+use cairnlog_log::{Bookmark, ReadableLog, Scan, ScanOptions};
 
 use super::{ReadableStore, WrittenBy};
 use crate::delivery::read::{Loss, Reading, Unread};
@@ -16,8 +16,8 @@ use crate::types::status::Status;
 
 impl ReadableStore {
     /// Returns the tail of a topic: an iterator over all its queues, in the order of the log, which
-    /// can wait for new messages. It begins at a physical offset, such as the [`Scan::offset`] of
-    /// an earlier one, or 0. It needs no consume queues.
+    /// can wait for new messages. It begins at a physical offset, or with 0 at the oldest message.
+    /// To resume after a restart, use [`Self::follow_from`]. It needs no consume queues.
     ///
     /// It has the two rules of [the tail of a queue](Self::tail): it returns only durable messages,
     /// and fails if messages that it has not returned are gone, by retention or with their topic.
@@ -32,23 +32,35 @@ impl ReadableStore {
     /// - [`Status::MissingFile`]: the oldest log file is lost, and the tail would need it.
     pub fn follow(&self, topic: &str, from: PhysicalOffset, filter: Filter) -> Result<Scan> {
         check_topic(topic)?;
-        self.tail_log(Some(topic), from, Some(filter))
+        self.tail_log(&ScanOptions::new().topic(topic).filter(filter).from_offset(from))
     }
 
-    /// Like [`Self::follow`], for any name of a topic, or for the whole log.
+    /// Like [`Self::follow`], from the [bookmark](Scan::bookmark) of an earlier tail or scan on.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::Corruption`]: the log before the bookmark is no longer the same, as after a
+    ///   restore.
+    /// - Those of [`Self::follow`].
+    pub fn follow_from(&self, topic: &str, bookmark: Bookmark, filter: Filter) -> Result<Scan> {
+        check_topic(topic)?;
+        self.tail_log(&ScanOptions::new().topic(topic).filter(filter).bookmark(bookmark))
+    }
+
+    /// Like [`Self::follow`], for any name of a topic, or for the whole log. It uses the topic, the
+    /// filter and the beginning in the options.
     #[doc(hidden)]
-    pub fn tail_log(
-        &self,
-        topic: Option<&str>,
-        from: PhysicalOffset,
-        filter: Option<Filter>,
-    ) -> Result<Scan> {
+    pub fn tail_log(&self, options: &ScanOptions<'_>) -> Result<Scan> {
+        let (topic, filter) = (options.topic, options.filter.clone());
         let readable = self.log_for("scan")?;
+        let bookmarked = readable.check_bookmark(options)?;
+        let from = bookmarked.or(options.from_offset).unwrap_or_default();
+        let is_from_oldest = from.get() == 0 && bookmarked.is_none();
         let deleted_before = topic.and_then(|topic| readable.deletions.now().log_end_of(topic));
         let log = readable.files_now()?;
         let is_strict = self.has_strict_tails();
         let wanted = filter.clone().unwrap_or_else(Filter::all);
-        if from.get() > 0 {
+        if !is_from_oldest {
             let unread = Unread { topic, queue_id: None, filter: &wanted };
             let (loss, removed) = self.loss_since(unread, from)?;
             pass(loss, &removed, is_strict || loss == Loss::Certain)?;
@@ -62,7 +74,7 @@ impl ReadableStore {
         // The oldest message of a topic is after its deletion, and after what a reader now finds
         // removed.
         let kept = readable.min_offset().get()..=log.published();
-        let start = deleted_before.filter(|end| from.get() == 0 && kept.contains(end));
+        let start = deleted_before.filter(|end| is_from_oldest && kept.contains(end));
         let tail = open_tail(
             log,
             start.map_or(from, PhysicalOffset::new),

@@ -222,9 +222,9 @@ impl ReadableStore {
     /// It also returns messages that are appended later, and can wait for them.
     ///
     /// It returns what the reads of all topics return: a delayed message when it is due, and that
-    /// of a transaction when it is committed. Retries, dead letters and moved jobs are messages,
-    /// too. Only [`Self::read_log`] also has the records that the store writes for itself, and the
-    /// messages of deleted topics.
+    /// of a transaction when it is committed. It leaves out retries and dead letters, which are
+    /// copies for one group. [`Self::read_log`] has these, the records that the store writes for
+    /// itself, and the messages of deleted topics.
     ///
     /// # Errors
     ///
@@ -240,7 +240,7 @@ impl ReadableStore {
         self.log_for("scan")?.scan_records(from)
     }
 
-    /// Adds what the scans of this store or reader have counted to the metrics of the writer.
+    /// See [`ReadableLog::with_metrics_of_scans`].
     pub(crate) fn with_metrics_of_scans(&self, metrics: Metrics) -> Metrics {
         self.local.iter().fold(metrics, |metrics, log| log.with_metrics_of_scans(metrics))
     }

@@ -42,10 +42,13 @@ impl ReadableStore {
     /// - [`Status::TopicEmpty`], [`Status::TopicTooLong`], [`Status::TopicIllegal`]: there can be
     ///   no such topic.
     /// - [`Status::MissingFile`]: the oldest log file is lost, and the scan would need it.
+    /// - [`Status::Corruption`]: the log before its bookmark or its name has changed.
     pub fn scan_with(&self, options: &ScanOptions<'_>) -> Result<Scan> {
         let mut scan = self.log_for("scan")?.scan_unselected(options)?;
         let mut selection = Selection::of(options);
-        if let Some(key) = options.key.filter(|_| options.queue_id.is_none()) {
+        if let Some(key) =
+            options.key.filter(|_| options.queue_id.is_none() && !options.is_only_opened)
+        {
             let is_durable = options.durable || options.name.is_some();
             let mut search = StandInSearch { store: self, key, is_durable, damaged: Vec::new() };
             let stand_ins = search.run(options)?;

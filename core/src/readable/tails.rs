@@ -20,8 +20,10 @@ impl ReadableStore {
     /// Returns an iterator that reads a queue from a queue offset on and can wait for new messages.
     /// The offset 0 stands for the oldest message, and the queue need not exist yet.
     ///
-    /// In a [`Store`](crate::Store) on a directory, it returns only durable messages, unless
-    /// `read_uncommitted` is set. It asks for their sync and waits for it, whatever its timeout is.
+    /// Except on a cluster or in the store of a broker, it returns only durable messages, unless
+    /// `read_uncommitted` is set. It asks for their sync and waits for it, whatever its timeout is:
+    /// in a reader, for at most 3 seconds.
+    ///
     /// It fails if messages that it has not returned are gone, unless `strict_tail` is off.
     ///
     /// # Errors
@@ -118,7 +120,7 @@ impl ReadableStore {
     /// `None` if the tails of this store ask for no sync.
     fn syncing_end(&self) -> Option<SyncingEnd> {
         let reads_uncommitted = self.options().is_some_and(|options| options.read_uncommitted);
-        SyncingEnd::of(self.local.as_ref().filter(|_| !reads_uncommitted)?)
+        self.local.as_ref().filter(|_| !reads_uncommitted).map(SyncingEnd::of)
     }
 
     /// `None` if tails read everything that is committed in this process.

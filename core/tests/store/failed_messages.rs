@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairnlog::{
     Consumer, ConsumerOptions, Delivery, EncodedBatch, JobState, Message, MessageView,
-    PROPERTY_ERROR, PolledResult, StartFrom, Status, Store, encode_batch_item,
+    PROPERTY_ERROR, PolledResult, ScanOptions, StartFrom, Status, Store, encode_batch_item,
 };
 
 use crate::common::{LONG, patient_options};
@@ -13,6 +13,7 @@ use crate::roles::TestStore;
 
 in_each_role!(
     the_flags_of_the_body_stay,
+    a_scan_of_all_topics_leaves_out_retries_and_dead_letters,
     an_inner_batch_comes_back_message_by_message,
     each_message_of_an_inner_batch_keeps_its_own_id,
     a_split_batch_runs_now_and_has_a_result_only_as_a_whole,
@@ -260,4 +261,29 @@ fn split_batch(store: &Store) -> (String, Consumer, [Delivery; 3]) {
     assert!(store.run_now("g", &format!("{id}-1")).unwrap());
     let retries = [(); 3].map(|()| next(&consumer));
     (id, consumer, retries)
+}
+
+fn a_scan_of_all_topics_leaves_out_retries_and_dead_letters() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    for topic in ["t", "%own"] {
+        store.append(&Message::new(topic, b"20 pears").keys(&["ada"])).unwrap();
+    }
+    let consumer = store.consumer("g", ConsumerOptions::of_topic("t")).unwrap();
+    consumer.poll(1, LONG).unwrap()[0].retry_after(Duration::ZERO).unwrap();
+    consumer.poll(1, LONG).unwrap()[0].give_up().unwrap();
+    let topics = |options: ScanOptions<'_>| {
+        Vec::from_iter(
+            store.scan_with(&options).unwrap().map(|it| it.unwrap().topic().into_owned()),
+        )
+    };
+    let all = ScanOptions::new;
+    for options in [all(), all().name("uplink"), all().key("ada"), all().from_time(1)] {
+        assert_eq!(topics(options), ["t", "%own"]);
+    }
+    assert_eq!(topics(all().reverse(true)), ["%own", "t"]);
+    assert_eq!(store.scan(store.min_offset()).unwrap().count(), 2);
+    for topic in ["%RETRY%g", "%DLQ%g"] {
+        assert_eq!(topics(all().topic(topic)), [topic]);
+    }
 }

@@ -670,6 +670,8 @@ fn what_a_batch_queue_lacks_is_waited_for() {
     }
     store.close().unwrap();
     let file = |number: u64| path.join(format!("batchconsumequeue/t/0/{:020}", number * 46 * 4));
+    // Otherwise a new tail opens the file of the message before its first one.
+    options.read_uncommitted = true;
     let mut waited = 0;
     for missing in 0..5 {
         let reader = Store::open_reader(path, &options).unwrap();

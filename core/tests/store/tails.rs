@@ -38,6 +38,8 @@ in_each_role!(
     a_close_ends_a_wait_at_the_end_without_an_error,
     a_tail_of_all_queues_keeps_the_order_of_the_log,
     a_tail_returns_many_messages_and_waits_only_for_the_first,
+    the_tail_of_a_reader_asks_for_the_sync_of_wanted_messages,
+    a_bookmark_of_a_tail_outlasts_the_removal_of_other_messages,
 );
 
 const OLDEST: PhysicalOffset = PhysicalOffset::new(0);
@@ -176,8 +178,10 @@ fn reads_and_tails_that_read_uncommitted_ask_for_no_sync() {
     let store = open(directory.path(), &[("read_uncommitted", "true")]);
     let end = append(&store, "t", "a");
     assert_eq!(count(of_queue(&store, 0, "*")), Ok(1));
-    let reader = Store::open_reader(directory.path(), &patient_options()).unwrap();
+    let at_once = patient_options().with(|it| it.read_uncommitted = true);
+    let reader = Store::open_reader(directory.path(), &at_once).unwrap();
     assert_eq!(count(of_topic(&store, OLDEST, "*")), Ok(1));
+    assert_eq!(count(of_queue(&reader, 0, "*")), Ok(1));
     assert_eq!(count(of_topic(&reader, OLDEST, "*")), Ok(1));
     assert!(durable(&store) < end);
 }
@@ -604,4 +608,57 @@ fn a_tail_can_begin_after_a_message_that_its_queue_does_not_show() {
     let reader = Store::open_reader(path, &patient_options()).unwrap();
     let begin = |from| reader.tail("t", 3, QueueOffset::new(from), Filter::all()).is_ok();
     assert_eq!([begin(1), begin(2)], [true, false]);
+}
+
+fn the_tail_of_a_reader_asks_for_the_sync_of_wanted_messages() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path(), &[]);
+    let reader = Store::open_reader(directory.path(), &patient_options()).unwrap();
+    for (index, mut tail) in each_tail(&reader).into_iter().enumerate() {
+        assert_eq!(tail.read_many(9, Duration::ZERO).unwrap().len(), index);
+        let before = durable(&store);
+        append(&store, "other", "a");
+        append(&store, "t", "b");
+        assert!(matches!(step(&mut *tail, &mut Call::new(Duration::ZERO)), Ok(Step::TimedOut)));
+        assert_eq!(durable(&store), before);
+        let end = append(&store, "t", "a");
+        assert_eq!(tail.read_many(9, LONG).unwrap().len(), 1);
+        assert_eq!(durable(&store), end);
+    }
+}
+
+/// The writer has turned the queues off, so the reader finds the messages only in the log.
+#[test]
+fn the_tail_of_a_reader_returns_only_durable_messages_that_their_queue_lacks() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = patient_options().with(|it| it.flush_interval_ms = 3_600_000);
+    append(&Store::open(directory.path(), &options).unwrap(), "t", "a");
+    options.consume_queue_enable = false;
+    let store = Store::open(directory.path(), &options).unwrap();
+    let reader = Store::open_reader(directory.path(), &patient_options()).unwrap();
+    let mut tail = of_queue(&reader, 0, "a").unwrap();
+    append(&store, "t", "a");
+    store.flush().unwrap();
+    append(&store, "t", "b");
+    assert_eq!((tail.by_ref().count(), tail.offset().get()), (2, 2));
+    assert!(store.durable_offset() < store.max_offset());
+    let end = append(&store, "t", "a");
+    assert_eq!(tail.next_timeout(LONG).unwrap().unwrap().end_offset(), end);
+    assert_eq!(store.durable_offset(), end);
+}
+
+fn a_bookmark_of_a_tail_outlasts_the_removal_of_other_messages() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path(), &[]);
+    let at_beginning = of_topic(&store, OLDEST, "*").unwrap().bookmark().unwrap();
+    append(&store, "t", "a");
+    let mut tail = of_topic(&store, OLDEST, "*").unwrap();
+    assert_eq!(tail.by_ref().count(), 1);
+    let after_first = tail.bookmark().unwrap();
+    fill(&store, "other");
+    append(&store, "t", "a");
+    remove_all_but_the_last_file(&store);
+    let resumed = |bookmark| count(store.follow_from("t", bookmark, Filter::all()));
+    assert_eq!(resumed(after_first), Ok(1));
+    assert_eq!(resumed(at_beginning), Err(Status::OffsetOutOfRange));
 }

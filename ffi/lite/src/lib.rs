@@ -30,6 +30,8 @@ pub mod append;
 pub mod batch_items;
 #[path = "../../src/body.rs"]
 pub mod body;
+#[path = "../../src/bookmark.rs"]
+pub mod bookmark;
 #[path = "../../src/callbacks.rs"]
 pub mod callbacks;
 #[path = "../../src/cursor.rs"]

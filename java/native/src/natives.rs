@@ -294,6 +294,10 @@ const NATIVES: &[Entry] = &[
     native! { checker_release(checker: CheckerHandle) { checker.release() } },
     native! { check_filter(kind: jint, expression: jbyte[]) },
     native! { store_scan_start(store: StoreHandle, request: jbyte[]) -> jlong },
+    native! {
+        store_scan_bookmark(
+            store: StoreHandle, request: jbyte[], from: jlong, offset: jlong) -> jbyte[]
+    },
     native! { store_scan_commit(store: StoreHandle, request: jbyte[], offset: jlong) },
     native! { store_scan_release(store: StoreHandle, request: jbyte[]) },
     native! {
@@ -320,6 +324,8 @@ const NATIVES: &[Entry] = &[
             tail: TailHandle, left_nanos: jlong, state: jint, window_bytes: jint,
             scratch: ScratchAddress, capacity: jint, takes_large: jboolean)
     },
+    native! { tail_offset(tail: TailHandle) -> jlong },
+    native! { tail_bookmark(tail: TailHandle, offset: jlong) -> jbyte[] },
     native! { tail_release(tail: TailHandle) { tail.release() } },
     native! { consumer_open(store: StoreHandle, request: jbyte[]) -> jlong },
     native! {

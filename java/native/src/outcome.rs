@@ -51,6 +51,7 @@ pub(crate) fn write_append_result(writer: &mut Writer, result: &AppendResult) {
 pub(crate) fn write_metrics(writer: &mut Writer, metrics: &Metrics) {
     writer.u64(metrics.messages).u64(metrics.bytes).u64(metrics.refused).u64(metrics.skipped_bytes);
     writer.flag(metrics.fenced.is_some());
+    writer.list(&metrics.follower_lag_bytes, |writer, (name, lag)| _ = writer.text(name).u64(*lag));
     for histogram in metrics.histograms() {
         let used: Vec<_> = histogram.buckets().filter(|(_, count)| *count > 0).collect();
         writer.u64(histogram.sum()).u64(histogram.max()).count(used.len());

@@ -13,7 +13,7 @@ use crate::boundary::Outcome;
 use crate::handle::{Handle, StoreHandle};
 use crate::reading::Given;
 use crate::records::TailHandle;
-use crate::values::{limit, long_array, queue_offset, text, window};
+use crate::values::{byte_array, limit, long_array, physical_offset, queue_offset, text, window};
 use crate::wire::Reader;
 
 /// The value that Java reads as "there is none".
@@ -143,14 +143,38 @@ pub(crate) fn tail_open<'local>(
     let topic = reader.text()?;
     let queue_id = reader.i32()?;
     let from = queue_offset(reader.i64()?)?;
+    let bookmark = reader.optional_text()?.map(str::parse).transpose()?;
     let filter = read_filter(&mut reader)?;
     reader.finish()?;
     let store = store.get()?;
     let tail: Box<dyn Source> = match queue_id {
+        jint::MIN if let Some(bookmark) = bookmark => {
+            Box::new(store.follow_from(topic, bookmark, filter)?)
+        }
         jint::MIN => Box::new(store.follow(topic, PhysicalOffset::new(from.get()), filter)?),
         queue_id => Box::new(store.tail(topic, queue_id, from, filter)?),
     };
     Ok(Handle::give(Mutex::new(tail)))
+}
+
+/// Returns the offset at which a tail continues.
+pub(crate) fn tail_offset<'local>(
+    _env: &mut Env<'local>,
+    _class: JClass<'local>,
+    tail: TailHandle,
+) -> Outcome<jlong> {
+    Ok(tail.get()?.lock().resume_at().cast_signed())
+}
+
+/// Returns the bookmark of an offset that a tail has reached.
+pub(crate) fn tail_bookmark<'local>(
+    env: &mut Env<'local>,
+    _class: JClass<'local>,
+    tail: TailHandle,
+    offset: jlong,
+) -> Outcome<JByteArray<'local>> {
+    let bookmark = tail.get()?.lock().bookmark_before(physical_offset(offset)?)?;
+    byte_array(env, |writer| _ = writer.text(&bookmark.to_string()))
 }
 
 /// Reads the next messages of a tail as a batch.

@@ -61,6 +61,16 @@ pub(crate) fn write_worker_info(writer: &mut Writer, it: &cairnlog::WorkerInfo) 
     });
 }
 
+pub(crate) fn write_follower_info(writer: &mut Writer, it: &cairnlog::FollowerInfo) {
+    writer.flag(it.is_open);
+    writer.text(&it.name);
+    writer.optional_text(it.topic.as_deref());
+    writer.optional_text(it.selection.as_deref());
+    writer.i64(it.offset.to_i64());
+    writer.u64(it.lag_bytes);
+    writer.optional_text(it.problem_text.as_deref());
+}
+
 pub(crate) fn write_group_progress(writer: &mut Writer, it: &cairnlog::GroupProgress) {
     writer.i32(it.queue_id);
     writer.text(&it.topic);

@@ -16,7 +16,7 @@ use crate::handle::{ScratchAddress, StoreHandle};
 use crate::queues::read_filter;
 use crate::reading::Given;
 use crate::records::{Filling, write_with_body};
-use crate::values::{long_array, physical_offset, set_bytes, window};
+use crate::values::{byte_array, long_array, physical_offset, set_bytes, window};
 use crate::waits::{call_of, give_step};
 use crate::wire::{Reader, Writer};
 
@@ -29,6 +29,8 @@ fn read_options(bytes: &[u8]) -> Result<ScanOptions<'_>> {
     let mut options = ScanOptions::new();
     options.from_offset = PhysicalOffset::from_i64(reader.i64()?);
     options.until = PhysicalOffset::from_i64(reader.i64()?);
+    options.initial_offset = PhysicalOffset::from_i64(reader.i64()?);
+    options.bookmark = reader.optional_text()?.map(str::parse).transpose()?;
     options.topic = reader.optional_text()?;
     options.key = reader.optional_text()?;
     options.name = reader.optional_text()?;
@@ -57,12 +59,11 @@ fn reopen(
     from: PhysicalOffset,
     named: Option<&Scan>,
 ) -> Result<Scan> {
-    let options = match (read_options(request)?, named) {
-        (options, Some(named)) => options.continuing(named, from),
-        (ScanOptions { name: Some(_), .. }, None) => return Err(was_closed()),
-        (options, None) => options.from_offset(from),
-    };
-    let scan = store.scan_with(&options)?;
+    let options = read_options(request)?;
+    if options.name.is_some() && named.is_none() {
+        return Err(was_closed());
+    }
+    let scan = store.scan_with(&options.continuing(named, from))?;
     // Only for a new scan, 0 means the oldest message. This call fails if messages were removed.
     if scan.offset() != from && !scan.is_reverse() {
         store.scan(from)?;
@@ -154,6 +155,24 @@ pub(crate) fn store_scan_commit<'local>(
     let named = store.get()?.scans.named(&env.convert_byte_array(&request)?);
     let named = named.ok_or_else(was_closed)?;
     Ok(named.lock().as_ref().ok_or_else(was_closed)?.commit_at(physical_offset(offset)?)?)
+}
+
+/// Returns the bookmark of an offset of a scan that is at `from`.
+pub(crate) fn store_scan_bookmark<'local>(
+    env: &mut Env<'local>,
+    _class: JClass<'local>,
+    store: StoreHandle,
+    request: JByteArray<'local>,
+    from: jlong,
+    offset: jlong,
+) -> Outcome<JByteArray<'local>> {
+    let offset = physical_offset(offset)?;
+    let mut text = String::new();
+    continue_scan(env, &store, &request, from, &mut |scan| {
+        text = scan.bookmark_before(offset)?.to_string();
+        Ok(Step::Pause)
+    })?;
+    byte_array(env, |writer| _ = writer.text(&text))
 }
 
 /// Releases the name of a scan.

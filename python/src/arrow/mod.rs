@@ -5,10 +5,11 @@ mod abi;
 mod columns;
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairnlog::bindings::{BorrowedMessage, Call, ReadInto, Source, Taken};
-use cairnlog::{PROPERTY_TAGS, RecordView, Result, Scan};
+use cairnlog::{Error, PROPERTY_TAGS, RecordView, Result, Scan, Status};
 use pyo3::prelude::*;
 use pyo3::types::PyCapsule;
 use smallvec::SmallVec;
@@ -17,19 +18,25 @@ use self::abi::{Array, ArrowArrayStream, Batches, Field};
 use self::columns::{Binary, Column, OptionalTexts, TextLists, TextMaps, Texts, Times, field};
 use crate::skipped::Skipped;
 use crate::store::StoreHandle;
+use crate::tables::Tables;
 
 /// A batch ends with the message that brings it to about this size.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// Returns the capsule of a stream that reads a scan to its present end.
-pub(crate) fn stream_of(
-    py: Python<'_>,
-    store: StoreHandle,
-    scan: Scan,
-    skipped: Skipped,
-) -> PyResult<Bound<'_, PyCapsule>> {
+/// The messages of a table: those of a scan, up to its present end.
+pub(crate) struct Stream {
+    /// Keeps the store open, unless the program closes it.
+    pub(crate) _store: StoreHandle,
+    pub(crate) scan: Scan,
+    pub(crate) skips_damage: bool,
+    pub(crate) skipped: Skipped,
+    /// `None` if the scan has no name.
+    pub(crate) tables: Option<Arc<Tables>>,
+}
+
+pub(crate) fn capsule_of(py: Python<'_>, stream: Stream) -> PyResult<Bound<'_, PyCapsule>> {
     let (hosts, table) = Default::default();
-    let messages = Messages { _store: store, scan, skipped, hosts, table, has_ended: false };
+    let messages = Messages { stream, hosts, table, has_ended: false, failure: None };
     PyCapsule::new_with_value(py, ArrowArrayStream::new(Box::new(messages)), c"arrow_array_stream")
 }
 
@@ -121,15 +128,14 @@ impl Table {
 }
 
 struct Messages {
-    /// Keeps the store open, unless the program closes it.
-    _store: StoreHandle,
-    scan: Scan,
-    skipped: Skipped,
+    stream: Stream,
     hosts: [LastHost; 2],
     /// The empty columns for the next batch.
     table: Table,
     /// A scan would continue after its end, but a table does not.
     has_ended: bool,
+    /// The rows of the batch that has failed are lost, so the table cannot continue.
+    failure: Option<Error>,
 }
 
 impl Batches for Messages {
@@ -138,19 +144,38 @@ impl Batches for Messages {
     }
 
     fn next(&mut self) -> Result<Option<Array>> {
+        let batch = self.failure.clone().map_or_else(|| self.read_batch(), Err);
+        let Stream { scan, tables, .. } = &self.stream;
+        match &batch {
+            Ok(Some(_)) => {}
+            Ok(None) => tables.iter().for_each(|tables| tables.finish_at(scan.offset())),
+            Err(error) => self.failure = Some(error.clone()),
+        }
+        batch
+    }
+}
+
+impl Messages {
+    fn read_batch(&mut self) -> Result<Option<Array>> {
+        let Stream { scan, skips_damage, skipped, .. } = &mut self.stream;
         let mut table = std::mem::take(&mut self.table);
         let mut size = Ok(0);
         while !self.has_ended && size.as_ref().is_ok_and(|bytes| *bytes < BATCH_BYTES) {
             let mut add = |message: BorrowedMessage<'_>| {
                 let before = size.as_ref().copied().unwrap_or_default();
-                size = table.push(message.record(), &mut self.hosts).map(|bytes| before + bytes);
+                match table.push(message.record(), &mut self.hosts) {
+                    Err(error) if *skips_damage && error.status() == Status::Corruption => {
+                        skipped.add_record(&message.record());
+                    }
+                    pushed => size = pushed.map(|bytes| before + bytes),
+                }
                 let has_room = size.as_ref().is_ok_and(|bytes| *bytes < BATCH_BYTES);
                 if has_room { Taken::Yes } else { Taken::AsLast }
             };
-            let known = self.scan.skipped().len();
+            let known = scan.skipped().len();
             let has_read = Call::new(Duration::ZERO)
-                .run(|call| self.scan.step(call, usize::MAX, ReadInto::Function(&mut add)));
-            self.skipped.add(&self.scan, known);
+                .run(|call| scan.step(call, usize::MAX, ReadInto::Function(&mut add)));
+            skipped.add(scan, known);
             self.has_ended = !has_read?;
         }
         let size = size?;

@@ -11,7 +11,8 @@ use super::{ReadableStore, Store};
 use crate::errors::{OrRaise, exception};
 use crate::job_state::JobState;
 use crate::results::{
-    Backlog, GroupProgress, JobInfo, JobPage, RemovedFiles, SeriesInfo, StoreStats, WorkerInfo,
+    Backlog, FollowerInfo, GroupProgress, JobInfo, JobPage, RemovedFiles, SeriesInfo, StoreStats,
+    WorkerInfo,
 };
 use crate::{blocking, read};
 
@@ -131,6 +132,22 @@ impl ReadableStore {
     fn workers(&self, py: Python<'_>, group: &str) -> PyResult<Vec<WorkerInfo>> {
         let result = blocking::run(py, || self.opened.workers(group)).or_raise(py)?;
         Ok(result.iter().map(WorkerInfo::from).collect())
+    }
+
+    /// Lists the names under which programs scan the log, sorted by name, each with its selection,
+    /// position and lag.
+    fn followers(&self, py: Python<'_>) -> PyResult<Vec<FollowerInfo>> {
+        let result = blocking::run(py, || self.opened.followers()).or_raise(py)?;
+        Ok(result.iter().map(FollowerInfo::from).collect())
+    }
+
+    /// Deletes a name, so that it no longer keeps log files.
+    ///
+    ///   name: the name of a scan
+    ///
+    /// Returns whether there was such a name. Raises LockedError if a scan holds the name.
+    fn delete_follower(&self, py: Python<'_>, name: &str) -> PyResult<bool> {
+        blocking::run(py, || self.opened.delete_follower(name)).or_raise(py)
     }
 }
 

@@ -81,16 +81,25 @@ impl ReadableStore {
     ///     offset; default None: the messages of packs and inner batches come one by one
     ///   name: the name under which the store keeps the position that `Scan.commit` saves: 1 to 127
     ///     letters, digits, %, -, _ and |. The scan begins there, and with a new name at the oldest
-    ///     message. A `from_offset` replaces the position at once. The scan returns only durable
-    ///     messages, and holds the name until it or its store is closed; default None
+    ///     message. A `from_offset` or a bookmark replaces the position at once. Without one, the
+    ///     call raises InvalidArgumentError if the name has had another topic, key or filter. The
+    ///     scan returns only durable messages, and holds the name until it or its store is closed;
+    ///     default None
+    ///   bookmark: the `bookmark` of an earlier scan, at which this one begins. The call raises
+    ///     CorruptionError if the log before it is no longer the same; default None
+    ///   initial_offset: physical offset at which a new name begins, such as `max_offset`. It does
+    ///     not move a name that has a position. Without a name, it counts if there is neither a
+    ///     bookmark nor a `from_offset`; default None: the oldest message
     ///
     /// If the log has grown since, you can continue the iterator.
     ///
     /// A scan has a delayed message when it is due, and that of a transaction at its commit. It has
-    /// the store's own records only if you name their topic. `read_log` gives all records.
+    /// retries, dead letters and the store's own records only if you name their topic. `read_log`
+    /// gives all records.
     #[pyo3(signature = (from_offset=None, *, topic=None, filter=None, key=None, from_time=None,
                         until_time=None, until=None, reverse=false, durable=false,
-                        on_damage="fail", unpack=None, name=None))]
+                        on_damage="fail", unpack=None, name=None, bookmark=None,
+                        initial_offset=None))]
     #[expect(clippy::too_many_arguments, reason = "most are keyword arguments in Python")]
     fn scan(
         slf: &Bound<'_, Self>,
@@ -106,6 +115,8 @@ impl ReadableStore {
         on_damage: &str,
         unpack: Option<bool>,
         name: Option<&str>,
+        bookmark: Option<&str>,
+        initial_offset: Option<u64>,
     ) -> PyResult<Scan> {
         let py = slf.py();
         let store = slf.get();
@@ -113,6 +124,8 @@ impl ReadableStore {
         let on_damage = on_damage_of(on_damage).or_raise(py)?;
         let mut options = ScanOptions::new().reverse(reverse).durable(durable).on_damage(on_damage);
         options.from_offset = from_offset.map(PhysicalOffset::new);
+        options.bookmark = bookmark.map(str::parse).transpose().or_raise(py)?;
+        options.initial_offset = initial_offset.map(PhysicalOffset::new);
         options.until = until.map(PhysicalOffset::new);
         if let Some(unpack) = unpack {
             options = options.unpack(unpack);
@@ -120,7 +133,6 @@ impl ReadableStore {
         options.filter = filter.map(|filter| read::filter(py, Some(filter))).transpose()?;
         options.from_time = from_time.map(|time| time.0);
         options.until_time = until_time.map(|time| time.0);
-        key.map(cairnlog::Store::check_key).transpose().or_raise(py)?;
         let request = ScanRequest {
             store: Arc::clone(&store.opened),
             options,
@@ -131,41 +143,47 @@ impl ReadableStore {
         Scan::begin(slf, request, name, Some(Duration::ZERO))
     }
 
-    /// Whether a scan has saved a position under this name.
-    fn _has_name(&self, py: Python<'_>, name: &str) -> PyResult<bool> {
+    /// Whether a name knows its selection, so that a scan can open it without a sync. None if there
+    /// is no such name.
+    fn _has_selection(&self, py: Python<'_>, name: &str) -> PyResult<Option<bool>> {
         let followers = blocking::run(py, || self.opened.followers()).or_raise(py)?;
-        Ok(followers.iter().any(|follower| follower.name == name))
+        Ok(followers.iter().find(|it| it.name == name).map(|it| it.selection.is_some()))
     }
 
     /// Returns an iterator over the log that waits at its end for new messages.
     ///
     ///   from_offset: physical offset of a record; 0 for the oldest message, or `max_offset` for
-    ///       new ones only. Without it, the call raises InvalidArgumentError
+    ///       new ones only. Without it or a bookmark, the call raises InvalidArgumentError
     ///   topic: only messages of this topic, from all its queues; default None: all topics
     ///   filter: a Filter, or text with tags, such as "new || urgent"; default None: all messages
     ///   timeout: stop after this time without a message, as seconds, a timedelta or text such as
     ///     "30s"; default None: never
+    ///   bookmark: the `bookmark` of an earlier iterator, at which this one begins. It replaces a
+    ///     `from_offset` of 0. The call raises CorruptionError if the log before it is no longer
+    ///     the same; default None
     ///
     /// Like `tail`, it returns only durable messages, and raises OffsetError if messages
     /// that it has not returned are gone. Without queues, each removed message counts as one of
     /// these. It ends with ClosedError if the store is closed.
-    #[pyo3(signature = (from_offset=None, *, topic=None, filter=None, timeout=None))]
+    #[pyo3(signature = (from_offset=None, *, topic=None, filter=None, timeout=None, bookmark=None))]
     fn follow(
         slf: &Bound<'_, Self>,
         from_offset: Option<u64>,
         topic: Option<&str>,
         filter: Option<FilterArgument<'_>>,
         timeout: Option<Timeout>,
+        bookmark: Option<&str>,
     ) -> PyResult<Scan> {
         let store = slf.get();
         store.check_open(slf.py())?;
         let timeout = time::limit(timeout);
-        let Some(from) = from_offset else {
-            let what = "follow needs a from_offset: 0 for the oldest message, or max_offset for \
-                        new messages only";
+        let Some(from) = from_offset.or(bookmark.and(Some(0))) else {
+            let what = "follow needs a bookmark or a from_offset: 0 for the oldest message, or \
+                        max_offset for new messages only";
             return Err(crate::errors::invalid_argument(slf.py(), what.to_owned()));
         };
         let mut options = ScanOptions::new().from_offset(PhysicalOffset::new(from));
+        options.bookmark = bookmark.map(str::parse).transpose().or_raise(slf.py())?;
         options.filter = filter.map(|filter| read::filter(slf.py(), Some(filter))).transpose()?;
         let request = ScanRequest {
             store: Arc::clone(&store.opened),
@@ -178,15 +196,16 @@ impl ReadableStore {
     }
 
     /// Another name of `follow`.
-    #[pyo3(signature = (from_offset=None, *, topic=None, filter=None, timeout=None))]
+    #[pyo3(signature = (from_offset=None, *, topic=None, filter=None, timeout=None, bookmark=None))]
     fn tail_log(
         slf: &Bound<'_, Self>,
         from_offset: Option<u64>,
         topic: Option<&str>,
         filter: Option<FilterArgument<'_>>,
         timeout: Option<Timeout>,
+        bookmark: Option<&str>,
     ) -> PyResult<Scan> {
-        Self::follow(slf, from_offset, topic, filter, timeout)
+        Self::follow(slf, from_offset, topic, filter, timeout, bookmark)
     }
 
     /// Reads messages of one queue.
@@ -225,8 +244,9 @@ impl ReadableStore {
     /// New messages of several queues can come in another order than that of the log, which
     /// `follow` keeps.
     ///
-    /// In a `Store` on a directory, it returns only durable messages, unless `read_uncommitted` is
-    /// set. It asks for their sync and waits for it, also with a timeout of 0.
+    /// Except on a cluster or in the store of a broker, it returns only durable messages, unless
+    /// `read_uncommitted` is set. It asks for their sync and waits for it, also with a timeout of 0:
+    /// in a reader, for at most 3 seconds.
     ///
     /// Unless `strict_tail` is off, it raises OffsetError if messages that it has not returned are
     /// gone, or if the queue ends before `offset`, as in a restored backup.

@@ -38,6 +38,8 @@ def _missing_things() -> list[str]:
         for device, feature in _DEVICES.items()
         if not _can_open(device)
     ]
+    if not os.path.exists("/usr/include/sqlite3.h"):
+        things.append("sqlite3.h, from the package libsqlite3-dev")
     if shutil.which("unshare") and not _can_mount():
         things.append("the right to mount (CAP_SYS_ADMIN)")
     return things

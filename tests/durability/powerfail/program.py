@@ -45,8 +45,10 @@ class Program:
         if scenario.with_tails:
             flags.append("-DWITH_TAILS")
         if scenario.with_name:
-            flags.append("-DWITH_NAME")
-        self._has_name = scenario.with_name
+            flags += ["-DWITH_READER", "-DWITH_NAME"]
+        if scenario.with_reader_tails:
+            flags += ["-DWITH_READER", "-DWITH_READER_TAILS", "-lsqlite3"]
+        self._has_reader = scenario.with_name or scenario.with_reader_tails
         self._command = c_program(_SOURCES / "main.c", directory, *flags, library=scenario.library)
         self._options = "\n".join((*_TIMEOUTS, *scenario.options))
         self._marks_path = marks_path
@@ -55,7 +57,7 @@ class Program:
     def write(self, mount_point: Path, seed: int) -> None:
         """Opens the store, checks it, and uses it. The program then closes it, or kills itself."""
         self._run(mount_point, [self._way_to_write, str(seed)], (0, -signal.SIGKILL))
-        if self._has_name:
+        if self._has_reader:
             # After a kill, the reader syncs the last messages itself.
             self._run(mount_point, ["follow"], (0,))
 

@@ -25,6 +25,8 @@ class Scenario:
     """Tails of the writer save their offsets, and must miss no message."""
     with_name: bool = False
     """So must a scan with a name in a reader, which also runs after a kill of the writer."""
+    with_reader_tails: bool = False
+    """So must the tails of such a reader. One saves an offset, and one a bookmark in SQLite."""
 
     @property
     def has_queues(self) -> bool:
@@ -53,6 +55,7 @@ SCENARIOS = (
     Scenario("queues-sync", FULL_LIBRARY, _SYNC),
     Scenario("queues-same-boot", FULL_LIBRARY, _SMALL_FILES, same_boot=True),
     Scenario("queues-tails", FULL_LIBRARY, _SMALL_FILES, with_tails=True),
+    Scenario("queues-reader", FULL_LIBRARY, _SMALL_FILES, with_reader_tails=True),
     Scenario("log-name", SMALL_LIBRARY, ("segment_size_bytes=4M",), with_name=True),
 )
 

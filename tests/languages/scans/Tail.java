@@ -1,6 +1,7 @@
 import io.cairnlog.CairnException;
 import io.cairnlog.CairnStore;
 import io.cairnlog.Filter;
+import io.cairnlog.FollowerInfo;
 import io.cairnlog.LogScan;
 import io.cairnlog.Message;
 import io.cairnlog.MessageTail;
@@ -14,6 +15,7 @@ import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.List;
+import java.util.Map;
 import java.util.Scanner;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
@@ -24,6 +26,8 @@ public final class Tail {
   private final Deque<Runnable> ends = new ArrayDeque<>();
   private Path path;
   private ReadableStore store;
+  private ReadableStore readable;
+  private String bookmark;
   private MessageTail tail;
   private LogScan scan;
 
@@ -51,8 +55,12 @@ public final class Tail {
 
   private String take(String verb, String first, String second) {
     switch (verb) {
-      case "open", "client", "reader" -> open(verb, Path.of(first));
-      case "queue", "topic", "named" -> begin(verb, Long.parseLong(first));
+      case "open", "client", "reader", "beside" -> open(verb, Path.of(first));
+      case "queue", "topic", "scan", "named" -> begin(verb, first);
+      case "mark" -> bookmark = scan == null ? tail.bookmark() : scan.bookmark();
+      case "names" -> {
+        return names();
+      }
       case "next" -> {
         return next(Integer.parseInt(first), Duration.ofMillis(Long.parseLong(second)));
       }
@@ -91,6 +99,8 @@ public final class Tail {
     }
     store = verb.equals("reader") ? CairnStore.openReader(path) : openStore(verb.equals("client"));
     ends.push(store::close);
+    readable = verb.equals("beside") ? CairnStore.openReader(path) : store;
+    ends.push(readable::close);
   }
 
   private CairnStore writer() {
@@ -109,13 +119,29 @@ public final class Tail {
     }
   }
 
-  private void begin(String kind, long offset) {
+  private void begin(String kind, String start) {
     closeTail();
-    switch (kind) {
-      case "queue" -> tail = store.tail("t", 0, offset, Filter.all());
-      case "topic" -> tail = store.follow("t", offset, Filter.all());
-      default -> scan = store.scan(ScanOptions.defaults().topic("t").name("uplink"));
+    String saved = start.equals("mark") ? bookmark : null;
+    ScanOptions wanted =
+        ScanOptions.defaults().topic(start.equals("other") ? start : "t").bookmark(saved);
+    if (start.equals("end")) {
+      wanted = wanted.initialOffset(store.maxOffset());
     }
+    switch (kind) {
+      case "queue" -> tail = readable.tail("t", 0, Long.parseLong(start), Filter.all());
+      case "topic" -> tail = readable.follow("t", saved, Filter.all());
+      case "scan" -> scan = readable.scan(wanted);
+      default -> scan = readable.scan(wanted.name("uplink"));
+    }
+  }
+
+  private String names() {
+    FollowerInfo first = readable.followers().getFirst();
+    if (!store.metrics().followerLagBytes().equals(Map.of(first.name(), first.lagBytes()))) {
+      return "the metric has another lag";
+    }
+    String lags = first.lagBytes() > 0 ? " lags" : "";
+    return first.name() + " " + first.selection().orElseThrow() + lags;
   }
 
   private void closeTail() {

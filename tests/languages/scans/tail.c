@@ -16,7 +16,9 @@ enum { MAX_MESSAGES = 512 };
 
 static char **given_options;
 static char path[4096];
-static cairn_store *leader, *store;
+// The tails belong to `readable`, which is the store or the reader beside it.
+static cairn_store *leader, *store, *beside, *readable;
+static cairn_bookmark bookmark;
 static cairn_cursor *cursor;
 static pthread_t other;
 static char later_step[16];
@@ -68,15 +70,22 @@ static void *later([[maybe_unused]] void *nothing) {
 static bool uses_tails;
 static cairn_tail *tail;
 
-static cairn_status begin_tail(const char *kind, int64_t from) {
+static cairn_status begin_tail(const char *kind, const char *start) {
     const cairn_str topic = CAIRN_STR("t");
+    const int64_t from = atoll(start);
+    if (is(start, "mark")) {
+        const cairn_str text = cairn_str_from(bookmark.text);
+        return uses_tails
+                   ? cairn_tail_open_bookmark(readable, topic, text, nullptr, &tail, nullptr)
+                   : cairn_cursor_open_bookmark(readable, topic, text, nullptr, &cursor, nullptr);
+    }
     if (is(kind, "queue")) {
         return uses_tails
-                   ? cairn_tail_open(store, topic, 0, from, nullptr, &tail, nullptr)
-                   : cairn_cursor_open_queue(store, topic, 0, from, nullptr, &cursor, nullptr);
+                   ? cairn_tail_open(readable, topic, 0, from, nullptr, &tail, nullptr)
+                   : cairn_cursor_open_queue(readable, topic, 0, from, nullptr, &cursor, nullptr);
     }
-    return uses_tails ? cairn_tail_open_topic(store, topic, from, nullptr, &tail, nullptr)
-                      : cairn_cursor_open_topic(store, topic, from, nullptr, &cursor, nullptr);
+    return uses_tails ? cairn_tail_open_topic(readable, topic, from, nullptr, &tail, nullptr)
+                      : cairn_cursor_open_topic(readable, topic, from, nullptr, &cursor, nullptr);
 }
 #endif
 
@@ -89,17 +98,46 @@ static void free_tail(void) {
     cursor = nullptr;
 }
 
-static cairn_status begin([[maybe_unused]] const char *kind, [[maybe_unused]] int64_t from) {
+static cairn_status begin(const char *kind, const char *start) {
     free_tail();
 #ifndef LITE
-    if (!is(kind, "named")) {
-        return begin_tail(kind, from);
+    if (is(kind, "queue") || is(kind, "topic")) {
+        return begin_tail(kind, start);
     }
 #endif
     cairn_scan_options options = CAIRN_SCAN_OPTIONS_INIT;
-    options.topic = CAIRN_STR("t");
-    options.name = CAIRN_STR("uplink");
-    return cairn_cursor_open_with(store, &options, &cursor, nullptr);
+    options.topic = cairn_str_from(is(start, "other") ? "other" : "t");
+    options.name = cairn_str_from(is(kind, "named") ? "uplink" : "");
+    options.bookmark = cairn_str_from(is(start, "mark") ? bookmark.text : "");
+    cairn_positions positions = CAIRN_POSITIONS_INIT;
+    if (is(start, "end") && cairn_store_positions(store, &positions, nullptr) == CAIRN_STATUS_OK) {
+        options.initial_offset = &positions.max_offset;
+    }
+    return cairn_cursor_open_with(readable, &options, &cursor, nullptr);
+}
+
+static cairn_status mark(void) {
+#ifndef LITE
+    if (tail) {
+        return cairn_tail_bookmark(tail, &bookmark, nullptr);
+    }
+#endif
+    return cairn_cursor_bookmark(cursor, &bookmark, nullptr);
+}
+
+static cairn_status names(char *answer, size_t room) {
+    cairn_follower_list *list = nullptr;
+    cairn_follower first = CAIRN_FOLLOWER_INIT;
+    cairn_status status = cairn_store_followers(readable, &list, nullptr);
+    if (status == CAIRN_STATUS_OK) {
+        status = cairn_follower_list_get(list, 0, &first);
+    }
+    if (status == CAIRN_STATUS_OK) {
+        snprintf(answer, room, "%.*s %.*s%s", (int)first.name.length, first.name.data,
+                 (int)first.selection.length, first.selection.data, first.lag_bytes ? " lags" : "");
+    }
+    cairn_follower_list_free(list);
+    return status;
 }
 
 static cairn_status read_batch(size_t most, uint64_t timeout_ms, cairn_batch **out) {
@@ -134,25 +172,42 @@ static cairn_status end(void) {
         later_step[0] = 0;
     }
     free_tail();
+    cairn_store_free(beside);
     cairn_store_free(store);
     cairn_store_free(leader);
-    leader = store = nullptr;
+    leader = store = beside = nullptr;
     return CAIRN_STATUS_OK;
+}
+
+static cairn_status open_row(const char *verb) {
+    if (is(verb, "reader")) {
+        return cairn_store_open_reader(cairn_str_from(path), nullptr, &store, nullptr);
+    }
+    const bool is_shared = is(verb, "client");
+    cairn_status status = is_shared ? open_store(true, &leader) : CAIRN_STATUS_OK;
+    status = status == CAIRN_STATUS_OK ? open_store(is_shared, &store) : status;
+    if (status == CAIRN_STATUS_OK && is(verb, "beside")) {
+        return cairn_store_open_reader(cairn_str_from(path), nullptr, &beside, nullptr);
+    }
+    return status;
 }
 
 static cairn_status take(const char *verb, const char *first, const char *second, char *answer,
                          size_t room) {
-    if (is(verb, "open") || is(verb, "client") || is(verb, "reader")) {
+    if (is(verb, "open") || is(verb, "client") || is(verb, "reader") || is(verb, "beside")) {
         snprintf(path, sizeof path, "%s", first);
-        if (is(verb, "reader")) {
-            return cairn_store_open_reader(cairn_str_from(path), nullptr, &store, nullptr);
-        }
-        const bool is_shared = is(verb, "client");
-        const cairn_status status = is_shared ? open_store(true, &leader) : CAIRN_STATUS_OK;
-        return status == CAIRN_STATUS_OK ? open_store(is_shared, &store) : status;
+        const cairn_status status = open_row(verb);
+        readable = beside ? beside : store;
+        return status;
     }
-    if (is(verb, "queue") || is(verb, "topic") || is(verb, "named")) {
-        return begin(verb, atoll(first));
+    if (is(verb, "queue") || is(verb, "topic") || is(verb, "scan") || is(verb, "named")) {
+        return begin(verb, first);
+    }
+    if (is(verb, "mark")) {
+        return mark();
+    }
+    if (is(verb, "names")) {
+        return names(answer, room);
     }
     if (is(verb, "next")) {
         return next((size_t)atoll(first), (uint64_t)atoll(second), answer, room);

@@ -9,6 +9,7 @@ using namespace std::chrono_literals;
 namespace {
 
 std::vector<std::pair<std::string, std::string>> given_options;
+std::string bookmark;
 
 cairnlog::Store open_store(const std::string &path, bool is_shared) {
     auto options = given_options;
@@ -20,6 +21,7 @@ struct Row {
     std::string path = {};
     std::optional<cairnlog::Store> leader = {};
     std::optional<cairnlog::Store> store = {};
+    std::optional<cairnlog::Store> beside = {};
     std::optional<cairnlog::Tail> tail = {};
     std::optional<cairnlog::Cursor> cursor = {};
     std::jthread other = {};
@@ -30,6 +32,9 @@ struct Row {
         }
         store = verb == "reader" ? cairnlog::Store::open_reader(path)
                                  : open_store(path, verb == "client");
+        if (verb == "beside") {
+            beside = cairnlog::Store::open_reader(path);
+        }
     }
 
     void later(const std::string &what) {
@@ -43,15 +48,23 @@ struct Row {
         }
     }
 
-    void begin(const std::string &kind, std::int64_t offset) {
+    void begin(const std::string &kind, const std::string &start) {
         tail.reset();
         cursor.reset();
-        if (kind == "named") {
-            // The other fields need no value, also with -Wextra.
-            cursor = store.value().cursor({.topic = "t", .name = "uplink"});
+        const auto &readable = beside ? *beside : store.value();
+        if (kind == "queue") {
+            tail = readable.tail("t", 0, std::stoll(start));
+        } else if (kind == "topic") {
+            tail = start == "mark" ? readable.follow("t", bookmark) : readable.follow("t", 0);
         } else {
-            tail = kind == "queue" ? store.value().tail("t", 0, offset)
-                                   : store.value().follow("t", offset);
+            // The other fields need no value, also with -Wextra.
+            cairnlog::ScanOptions options{.topic = start == "other" ? "other" : "t",
+                                          .name = kind == "named" ? "uplink" : "",
+                                          .bookmark = start == "mark" ? bookmark : ""};
+            if (start == "end") {
+                options.initial_offset = store.value().positions().max_offset;
+            }
+            cursor = readable.cursor(options);
         }
     }
 
@@ -65,8 +78,13 @@ struct Row {
     }
 
     std::string take(const std::string &verb, const std::string &first, const std::string &second) {
-        if (verb == "queue" || verb == "topic" || verb == "named") {
-            begin(verb, std::stoll(first));
+        if (verb == "queue" || verb == "topic" || verb == "scan" || verb == "named") {
+            begin(verb, first);
+        } else if (verb == "mark") {
+            bookmark = cursor ? cursor->bookmark() : tail.value().bookmark();
+        } else if (verb == "names") {
+            const auto name = store.value().followers().at(0);
+            return name.name + " " + name.selection.value() + (name.lag_bytes > 0 ? " lags" : "");
         } else if (verb == "next") {
             return next(std::stoul(first), std::chrono::milliseconds(std::stoll(second)));
         } else if (verb == "commit") {

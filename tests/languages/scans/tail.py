@@ -24,6 +24,8 @@ async def result_of(call: Any) -> Any:
 
 
 class Row:
+    bookmark = ""
+
     def __init__(self, verb: str, path: str) -> None:
         self.path = path
         self.opened = ExitStack()
@@ -36,8 +38,9 @@ class Row:
                 self.opened.enter_context(cairnlog.Store.open(path, shared=True, **OPTIONS))
             self.store = cairnlog.Store.open(path, shared=verb == "client", **OPTIONS)
         self.opened.enter_context(self.store)
-        wrap: Any = AsyncStoreReader if verb == "reader" else AsyncStore
-        self.readable = wrap(self.store) if IN_LOOP else self.store
+        readable = cairnlog.Store.open_reader(path) if verb == "beside" else self.store
+        wrap: Any = AsyncStoreReader if verb in ("reader", "beside") else AsyncStore
+        self.readable = wrap(readable) if IN_LOOP else readable
 
     def later(self, what: str) -> None:
         if what == "append":
@@ -47,22 +50,36 @@ class Row:
         else:
             cairnlog.Store.open(self.path, **OPTIONS).close()
 
-    async def begin(self, kind: str, offset: int) -> None:
+    async def begin(self, kind: str, start: str) -> None:
         if self.tail is not None:
             self.tail.close()
+        bookmark = Row.bookmark if start == "mark" else None
         if kind == "queue":
-            self.tail = self.readable.tail("t", 0, offset)
+            self.tail = self.readable.tail("t", 0, int(start))
         elif kind == "topic":
-            self.tail = self.readable.follow(offset, topic="t")
+            self.tail = self.readable.follow(0, topic="t", bookmark=bookmark)
         else:
-            self.tail = self.readable.scan(topic="t", name="uplink")
+            self.tail = self.readable.scan(
+                topic="other" if start == "other" else "t",
+                name="uplink" if kind == "named" else None,
+                bookmark=bookmark,
+                initial_offset=self.store.max_offset if start == "end" else None,
+            )
         if IN_LOOP:
             await self.tail.__aenter__()
 
     async def take(self, verb: str, first: str, second: str) -> str:
         match verb:
-            case "queue" | "topic" | "named":
-                await self.begin(verb, int(first))
+            case "queue" | "topic" | "scan" | "named":
+                await self.begin(verb, first)
+            case "mark":
+                if not hasattr(type(self.tail), "bookmark"):
+                    return "error INVALID_ARGUMENT"
+                Row.bookmark = self.tail.bookmark
+            case "names":
+                [name] = await result_of(self.readable.followers())
+                assert self.store.metrics().follower_lag_bytes == {name.name: name.lag_bytes}
+                return f"{name.name} {name.selection}{' lags' * (name.lag_bytes > 0)}"
             case "next":
                 found = await result_of(self.tail.next_messages(int(first), int(second) / 1000))
                 return " ".join(["got", *(str(message.queue_offset) for message in found)])
@@ -91,7 +108,7 @@ class Row:
 
 async def main() -> None:
     for verb, first, second in map(str.split, sys.stdin.readlines()):
-        if verb in ("open", "client", "reader"):
+        if verb in ("open", "client", "reader", "beside"):
             row = Row(verb, first)
             print("ok")
             continue

@@ -5,15 +5,16 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use cairnlog::bindings::StoreHandle;
+use cairnlog::bindings::{Source, StoreHandle};
 use cairnlog::{
-    Filter, Message, PhysicalOffset, QueueOffset, Result, Scan, ScanOptions, Store, StoreOptions,
-    Tail,
+    Filter, Message, PhysicalOffset, QueueOffset, ReadableStore, Result, Scan, ScanOptions, Store,
+    StoreOptions, StoreReader, Tail,
 };
 
 struct Row {
     store: Arc<StoreHandle>,
     leader: Option<Store>,
+    beside: Option<StoreReader>,
     tail: Option<Tail>,
     scan: Option<Scan>,
     later: Option<JoinHandle<Result<()>>>,
@@ -49,16 +50,28 @@ impl Row {
             "reader" => StoreHandle::Reader(Store::open_reader(path, &options)?),
             _ => StoreHandle::Store(Store::open(path, &options)?),
         });
-        Ok(Self { store, leader, tail: None, scan: None, later: None })
+        let beside = (verb == "beside").then(|| Store::open_reader(path, &options)).transpose()?;
+        Ok(Self { store, leader, beside, tail: None, scan: None, later: None })
     }
 
-    fn begin(&mut self, kind: &str, from: u64) -> Result<()> {
+    fn begin(&mut self, kind: &str, start: &str, bookmark: &str) -> Result<()> {
         (self.tail, self.scan) = (None, None);
-        let (store, all) = (&self.store, Filter::all());
-        match kind {
-            "queue" => self.tail = Some(store.tail("t", 0, QueueOffset::new(from), all)?),
-            "topic" => self.scan = Some(store.follow("t", PhysicalOffset::new(from), all)?),
-            _ => self.scan = Some(store.scan_with(&ScanOptions::new().topic("t").name("uplink"))?),
+        let store: &ReadableStore = self.beside.as_deref().unwrap_or(&self.store);
+        let (from, all) = (start.parse().unwrap_or(0), Filter::all());
+        match (kind, (start == "mark").then(|| bookmark.parse()).transpose()?) {
+            ("queue", _) => self.tail = Some(store.tail("t", 0, QueueOffset::new(from), all)?),
+            ("topic", Some(bookmark)) => self.scan = Some(store.follow_from("t", bookmark, all)?),
+            ("topic", None) => {
+                self.scan = Some(store.follow("t", PhysicalOffset::new(from), all)?)
+            }
+            (_, bookmark) => {
+                let mut options =
+                    ScanOptions::new().topic(if start == "other" { start } else { "t" });
+                options.name = (kind == "named").then_some("uplink");
+                options.bookmark = bookmark;
+                options.initial_offset = (start == "end").then(|| store.max_offset());
+                self.scan = Some(store.scan_with(&options)?);
+            }
         }
         Ok(())
     }
@@ -73,10 +86,24 @@ impl Row {
         Ok(std::iter::once("got".to_owned()).chain(offsets).collect::<Vec<_>>().join(" "))
     }
 
-    fn take(&mut self, [verb, first, second]: [&str; 3]) -> Result<String> {
+    fn take(&mut self, [verb, first, second]: [&str; 3], bookmark: &mut String) -> Result<String> {
         let store = Arc::clone(&self.store);
         match verb {
-            "queue" | "topic" | "named" => self.begin(verb, first.parse().unwrap_or(0))?,
+            "queue" | "topic" | "scan" | "named" => self.begin(verb, first, bookmark)?,
+            "mark" => {
+                let of_queue =
+                    self.tail.iter().map(|it| it.bookmark_before(PhysicalOffset::new(0)));
+                for given in self.scan.iter().map(Scan::bookmark).chain(of_queue) {
+                    *bookmark = given?.to_string();
+                }
+            }
+            "names" => {
+                let names = store.followers()?.into_iter().map(|it| {
+                    let lags = if it.lag_bytes > 0 { " lags" } else { "" };
+                    format!("{} {}{lags}", it.name, it.selection.unwrap_or_default())
+                });
+                return Ok(names.collect());
+            }
             "next" => {
                 let timeout = Duration::from_millis(second.parse().unwrap_or(0));
                 return self.next(first.parse().unwrap_or(0), timeout);
@@ -107,14 +134,15 @@ impl Row {
 
 fn main() -> std::result::Result<(), Box<dyn std::error::Error>> {
     let mut row = None;
+    let mut bookmark = String::new();
     for line in std::io::stdin().lines() {
         let line = line?;
         let words: [&str; 3] =
             line.split(' ').collect::<Vec<_>>().try_into().map_err(|_| "not a step")?;
-        if let [verb @ ("open" | "client" | "reader"), path, _] = words {
+        if let [verb @ ("open" | "client" | "reader" | "beside"), path, _] = words {
             row = Some(Row::open(verb, path)?);
         }
-        match row.as_mut().ok_or("no store is open")?.take(words) {
+        match row.as_mut().ok_or("no store is open")?.take(words, &mut bookmark) {
             Ok(answer) => println!("{answer}"),
             Err(error) => println!("error {}", error.status().name()),
         }

@@ -3,9 +3,14 @@
 Each program gets the options of its stores as arguments. It reads one step from each line of its
 input, a verb and two words, and prints `ok`, an answer, or `error` and a status:
 
-    open PATH -         opens a store. `reader` opens a reader, and `client` a leader and its client
-    queue OFFSET -      begins a tail of queue 0 of the topic `t`. `topic` follows that topic, and
-                        `named` scans it under a name. Each first closes the last one
+    open PATH -         opens a store. `reader` opens a reader, `client` a leader and its client,
+                        and `beside` a writer and a reader, of which the second has the tails
+    queue OFFSET -      begins a tail of queue 0 of the topic `t`. `topic` follows that topic, `scan`
+                        scans it, and `named` does so under a name. Each first closes the last one.
+                        In place of 0, the last three can have `mark` for the bookmark. `named` can
+                        have `other` for that topic, and `end` for the beginning of a new name
+    mark - -            keeps the bookmark, also for later stores
+    names - -           prints the name, the selection and whether there is a lag, for each follower
     next MAX MS         prints `got` and the queue offsets of up to MAX messages
     commit - -
     append TOPIC BYTES
@@ -34,13 +39,16 @@ OPTIONS = ["segment_size_bytes=64K", "flush_interval_ms=1h", "page_cache_busy_ti
 LONG = 100_000
 TAILS = ("queue", "topic")
 ALL = (*TAILS, "named")
+OF_LOG = ("topic", "scan", "named")
 APPEND = "append t 1"
 FILL = ["append t 4000"] * 40
 GONE = "error OFFSET_OUT_OF_RANGE"
 CLOSED = "error STORE_CLOSED"
+CHANGED = "error CORRUPTION"
+REFUSED = "error INVALID_ARGUMENT"
 
-# Each row has the kinds for which it holds, and its steps. `BEGIN` stands for the kind. A step whose
-# answer is not `ok` comes with it, or with several that are right.
+# Each row has the kinds for which it holds, and its steps. `BEGIN` stands for the kind. A step
+# whose answer is not `ok` comes with it, or with several that are right.
 ROWS = {
     "a timeout of 0 finds what is not durable": (
         ALL,
@@ -98,7 +106,36 @@ ROWS = {
         ["queue"],
         [("BEGIN 1", GONE), APPEND, ("BEGIN 2", GONE), "BEGIN 1", ("next 9 0", "got")],
     ),
+    "a bookmark does not cover what was read ahead": (
+        OF_LOG,
+        [
+            *("BEGIN 0", *[APPEND] * 5, ("next 2 0", "got 0 1"), "mark", ("next 9 0", "got 2 3 4")),
+            *("BEGIN mark", "mark", ("next 1 0", "got 2"), "BEGIN mark", ("next 9 0", "got 2 3 4")),
+        ],
+    ),
+    "the bookmark of the last row is not one of this log": (
+        OF_LOG,
+        [("BEGIN mark", CHANGED), *["append t 2"] * 5, ("BEGIN mark", CHANGED)],
+    ),
+    "retention fails a bookmark that it overtakes": (
+        OF_LOG,
+        ["BEGIN 0", "mark", *FILL, "flush", "remove", ("BEGIN mark", GONE)],
+    ),
+    "a queue has no bookmark": (["queue"], ["BEGIN 0", ("mark", REFUSED)]),
+    "a name keeps its selection": (
+        ["named"],
+        [APPEND, "BEGIN 0", ("BEGIN other", REFUSED), ("names", "uplink topic=t lags")],
+    ),
+    "only a new name begins at the end": (
+        ["named"],
+        [
+            *(APPEND, "BEGIN end", ("names", "uplink topic=t"), APPEND, "BEGIN end"),
+            ("next 9 0", "got 1"),
+        ],
+    ),
 }
+# A writer takes a moment to notice a new reader, so only these rows run beside one.
+BESIDE = ("a timeout of 0 finds what is not durable", "a wait ends with a lone message")
 LOST_QUEUE = [
     *("BEGIN 0", ("next 9 0", "error CORRUPTION"), ("next 9 20", "error CORRUPTION")),
     *("later build", (f"next 9 {LONG}", "got 0")),
@@ -132,8 +169,9 @@ def rows_for(language, folder):
     """Yields the name, the kind and the steps of each row, with those that open and end it."""
     is_full = language != "lite"
     for number, (name, (kinds, steps)) in enumerate(ROWS.items()):
-        for kind in kinds if is_full else {"named"}.intersection(kinds):
-            for opening in ("open", "client") if is_full else ("open",):
+        openings = ["open", *["client"] * is_full, *["beside"] * (name in BESIDE)]
+        for kind in (it for it in kinds if is_full or it not in TAILS):
+            for opening in openings:
                 path = folder / f"{number}-{kind}-{opening}"
                 yield f"{name}, {opening}", kind, [f"{opening} {path}", *steps, "end"]
     if is_full:

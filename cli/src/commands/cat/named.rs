@@ -29,6 +29,7 @@ pub(super) fn run(
     let reader = open::queues(&command.dir, options)?;
     let mut scan_options = wanted.scan_options().name(name);
     scan_options.from_offset = command.from_offset.map(PhysicalOffset::new);
+    scan_options.initial_offset = command.new_at_end.then(|| reader.max_offset());
     let scan = reader.scan_with(&scan_options)?.keeping_damage();
     let mut follower = Follower {
         printer: Printer::new(command),

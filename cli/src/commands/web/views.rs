@@ -170,9 +170,11 @@ fn with_id(
 ) -> Result<Page, Failure> {
     let query::Matches { mut messages, mut damage } = query::by_id(log, wanted.topic, id)?;
     let searched = messages.len();
-    let times = wanted.from_time.unwrap_or(i64::MIN)..=wanted.until_time.unwrap_or(i64::MAX);
+    let (from, until) =
+        (wanted.from_time.unwrap_or(i64::MIN), wanted.until_time.unwrap_or(i64::MAX));
+    let now_ms = jiff::Timestamp::now().as_millisecond();
     messages.retain(|message| {
-        times.contains(&message.store_timestamp_ms())
+        message.record().may_be_stored_within(from, until, now_ms)
             && wanted.filter.as_ref().is_none_or(|filter| filter.matches(message))
             && test(message)
     });

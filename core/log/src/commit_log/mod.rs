@@ -24,6 +24,8 @@
 //! | `records` | is the iterator over a range, for recovery and the engine |
 //! | `lookup` | finds what is at a physical offset, or before it |
 //! | `packed` | gives the messages of one pack |
+//! | `position` | is a position that notices a change of the log, and its text as a bookmark |
+//! | `time_limit` | decides which records are after `until_time`, also after the clock was set back |
 //! | `scan` | is the public iterator, with its filters and waits |
 //! | `entries` | lists all that an unrecovered log has, for checks |
 //!
@@ -58,6 +60,7 @@ mod message_view;
 pub(crate) mod next_offsets;
 pub(crate) mod old_damage;
 mod packed;
+mod position;
 pub(crate) mod presence;
 mod read_ahead;
 mod read_only;
@@ -67,6 +70,7 @@ pub(crate) mod recover;
 mod scan;
 mod source;
 mod stored_body;
+mod time_limit;
 mod topics;
 mod used;
 mod walk;
@@ -94,6 +98,8 @@ pub use stored_body::StoredBody;
 pub use message_view::BorrowedMessage;
 pub use packed::later_packed_at;
 pub(crate) use packed::read_message_at;
+pub use position::Bookmark;
+pub(crate) use position::{NAME_AN_OFFSET, Position, SavedIn};
 pub(crate) use presence::paths_of;
 pub use read_ahead::ReadAhead;
 pub(crate) use read_only::check_locations;
@@ -103,9 +109,11 @@ pub use reads::{Batch, read_at};
 pub use records::{LogItem, Records};
 pub use scan::{AskForSync, Deletions, Direction, Locator, Scan, ScanEnd, open_tail};
 pub(crate) use scan::{
-    Either, SavePosition, ScanContext, SelectPacked, Unpack, check_range, open_reverse, open_scan,
+    Either, Positions, SavePosition, ScanContext, SelectPacked, Unpack, check_range, open_reverse,
+    open_scan,
 };
 pub use source::{ReadInto, Source, Taken};
+pub use time_limit::TimeLimit;
 pub(crate) use topics::QueueState;
 pub use topics::TopicTable;
 pub use topics::same_directory;

@@ -3,14 +3,14 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
 
-use super::Scan;
 use super::message_view::MessageView;
-use super::source::{ReadInto, Source, Taken};
-use crate::runtime::error::{Error, Result};
+use super::source::{ReadInto, Source, Taken, check_was_read};
+use super::{Bookmark, Scan};
+use crate::runtime::error::Result;
 use crate::runtime::step::{Call, Step};
 use crate::types::offset::PhysicalOffset;
-use crate::types::status::Status;
 
 /// The window of [`ReadAhead::fill`] doubles with each read. So a program that stops early has paid
 /// for little more than it has got.
@@ -146,18 +146,25 @@ impl<S: Source + ?Sized> ReadAhead<S> {
         &self,
         offset: Option<PhysicalOffset>,
     ) -> Result<impl FnOnce() -> Result<()> + Send + use<S>> {
-        let name = Scan::name_of(self.source.as_scan())?;
-        let end = PhysicalOffset::new(self.position());
-        let offset = offset.unwrap_or(end);
-        if offset > end {
-            let error = Error::new(Status::OffsetOutOfRange, "the scan has not read so far");
-            return Err(error.expected(format!("at most {end}"), offset));
-        }
-        Ok(move || name.commit(offset))
+        let (name, positions) = Scan::name_of(self.source.as_scan())?;
+        let (name, positions) = (Arc::clone(name), Arc::clone(positions));
+        let offset = self.or_position(offset)?;
+        Ok(move || name.commit(&positions, offset))
+    }
+
+    /// The bookmark of the position, or of an earlier offset.
+    pub fn bookmark(&self, offset: Option<PhysicalOffset>) -> Result<Bookmark> {
+        let scan = Scan::with_bookmarks(self.source.as_scan())?;
+        scan.bookmark_at(self.or_position(offset)?)
+    }
+
+    fn or_position(&self, offset: Option<PhysicalOffset>) -> Result<PhysicalOffset> {
+        let position = PhysicalOffset::new(self.position());
+        offset.map_or(Ok(position), |offset| check_was_read(offset, position).map(|()| offset))
     }
 
     /// Lets another scan have the name, even if a scan that continues this one still exists.
     pub fn release_name(&self) {
-        Scan::name_of(self.source.as_scan()).iter().for_each(|name| name.release());
+        self.source.as_scan().and_then(Scan::held_name).iter().for_each(|name| name.release());
     }
 }

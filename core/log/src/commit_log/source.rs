@@ -4,11 +4,13 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::Scan;
 use super::message_view::{BorrowedMessage, MessageView};
-use crate::runtime::error::Result;
+use super::{Bookmark, Scan};
+use crate::runtime::error::{Error, Result};
 use crate::runtime::opaque::opaque_debug;
 use crate::runtime::step::{Call, Step};
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
 
 /// A scan, or a tail of queues.
 pub trait Source: Send + Sync {
@@ -34,6 +36,13 @@ pub trait Source: Send + Sync {
         None
     }
 
+    /// Like [`Scan::bookmark`], for this or an earlier physical offset.
+    fn bookmark_before(&self, offset: PhysicalOffset) -> Result<Bookmark> {
+        let scan = Scan::with_bookmarks(self.as_scan())?;
+        check_was_read(offset, scan.offset())?;
+        scan.bookmark_at(offset)
+    }
+
     /// Returns up to `max` messages, and waits on this thread for the first one.
     fn read_many(&mut self, max: usize, timeout: Duration) -> Result<Vec<MessageView>> {
         let mut views = Vec::new();
@@ -47,6 +56,15 @@ pub trait Source: Send + Sync {
 }
 
 opaque_debug!(Source);
+
+/// Fails if an offset is after the position of a scan.
+pub(super) fn check_was_read(offset: PhysicalOffset, position: PhysicalOffset) -> Result<()> {
+    if offset <= position {
+        return Ok(());
+    }
+    let error = Error::new(Status::OffsetOutOfRange, "the scan has not read so far");
+    Err(error.expected(format!("at most {position}"), offset))
+}
 
 /// Where a step puts its messages.
 pub enum ReadInto<'a> {

@@ -169,6 +169,11 @@ impl Filter {
         format!("{kind} {}\n", self.text)
     }
 
+    /// Its text without the differences that do not count in a list of tags.
+    pub(crate) fn canonical_text(&self) -> String {
+        self.needed_tags().map_or_else(|| self.text.trim().to_owned(), |tags| tags.join(" || "))
+    }
+
     /// Whether two filters have the same [`Filter::identity`].
     #[doc(hidden)]
     pub fn is_same(&self, other: &Self) -> bool {

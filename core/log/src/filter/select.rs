@@ -4,7 +4,9 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use super::Filter;
-use crate::commit_log::{BlockLocator, Direction, Either, Locator, Query, Scan, SelectPacked};
+use crate::commit_log::{
+    BlockLocator, Direction, Either, Locator, Query, Scan, SelectPacked, TimeLimit,
+};
 use crate::files::blocks::Key;
 use crate::files::codec::RecordView;
 use crate::files::codec::unpack::Pack;
@@ -19,6 +21,8 @@ pub struct Selection {
     pub key: Option<String>,
     /// In milliseconds since the Unix epoch. Both ends are included.
     pub store_times: RangeInclusive<i64>,
+    /// Knows the records that are earlier than their store times. It comes from the scan.
+    pub time_limit: Option<Arc<TimeLimit>>,
     /// Whether the filter tests the messages in a pack, and not the pack.
     pub unpacks: bool,
     /// The physical offsets of the records that count as if they had the topic and the key. They
@@ -37,6 +41,7 @@ impl Default for Selection {
             filter: None,
             key: None,
             store_times: i64::MIN..=i64::MAX,
+            time_limit: None,
             unpacks: true,
             stand_ins: Vec::new(),
             all_records: false,
@@ -61,6 +66,7 @@ impl Selection {
             topic: self.topic.as_deref().map(key),
             tags: self.filter.as_ref().and_then(Filter::needed_tags).map(keys_of),
             store_times: self.store_times.clone(),
+            now_ms: self.time_limit.as_ref().map_or(i64::MAX, |limit| limit.now_ms),
         };
         (!query.is_everything()).then(|| Box::new(BlockLocator::new(log, query)) as _)
     }
@@ -80,7 +86,7 @@ impl Selection {
         let packs = Query {
             topic: self.topic.as_deref().map(|topic| Key::of(topic.as_bytes())),
             tags: Some(vec![Key::ANY_TAG]),
-            store_times: self.store_times.clone(),
+            ..Query::stored(*self.store_times.start()..=i64::MAX)
         };
         Box::new(Either::new(direction, [by_tag, Box::new(BlockLocator::new(log, packs))]))
     }
@@ -107,7 +113,15 @@ impl Selection {
         (self.topic.as_ref().is_none_or(has_topic) || self.is_stand_in(record))
             && (record.is_queued() || !self.is_for_consumers())
             && self.queue_id.is_none_or(|queue_id| record.queue_id() == queue_id)
-            && self.store_times.contains(&record.store_timestamp_ms())
+            && self.has_time_of(record)
+    }
+
+    #[inline(always)]
+    fn has_time_of(&self, record: &RecordView<'_>) -> bool {
+        let stored_ms = record.store_timestamp_ms();
+        stored_ms >= *self.store_times.start()
+            && (stored_ms <= *self.store_times.end()
+                || self.time_limit.as_ref().is_some_and(|limit| !limit.is_too_late(record)))
     }
 
     #[inline]
@@ -162,7 +176,8 @@ impl Scan {
         self.selecting(Selection { topic, filter: Some(filter), unpacks, ..Selection::default() })
     }
 
-    pub(crate) fn selecting(mut self, selection: Selection) -> Self {
+    pub(crate) fn selecting(mut self, mut selection: Selection) -> Self {
+        selection.time_limit = self.time_limit().cloned();
         if selection.topic.is_some() {
             self.show_internal_topics();
         }

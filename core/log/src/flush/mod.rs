@@ -20,6 +20,7 @@ mod group;
 mod group_commit;
 mod group_delay;
 mod offsets_saver;
+mod readers;
 mod runs;
 mod tails;
 mod zeros;

@@ -1,19 +1,14 @@
 //! A name that a scan holds: the lock of its file, and the commits.
 
 use std::io::ErrorKind;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
-use super::position::{FILE_BYTES, Position, Saved};
+use super::selection::NameSelection;
+use super::slots::{FILE_BYTES, Saved};
 use super::{check_name, directory_of};
-use crate::commit_log::{
-    MessageView, SavePosition, Scan, border_before, check_is_border, find_at, pack_around,
-};
-use crate::files::codec::RecordView;
-use crate::files::codec::record::CrcCheck;
+use crate::commit_log::{Position, Positions, SavePosition, SavedIn};
 use crate::files::mapped::MappedFileQueue;
-use crate::filter::Selection;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Access, Disk, DiskFile, IfExists};
 use crate::sys::sync::Mutex;
@@ -28,13 +23,10 @@ pub(super) const LOCKED_BYTE: u64 = 0;
 pub(crate) struct HeldName {
     log: Arc<MappedFileQueue>,
     path: PathBuf,
-    /// The `until_time` of the scan.
-    until_ms: Option<i64>,
+    selection: NameSelection,
     /// Whether the scan skips damage.
     skips_damage: bool,
     origin: Origin,
-    /// Those of the messages in the last pack in which a position was.
-    packed_offsets: Mutex<Range<u64>>,
     /// `None` once the name is released.
     file: Mutex<Option<LockedName>>,
 }
@@ -83,7 +75,7 @@ impl HeldName {
     pub(crate) fn take(
         log: &Arc<MappedFileQueue>,
         name: &str,
-        until_ms: Option<i64>,
+        selection: NameSelection,
         skips_damage: bool,
     ) -> Result<Self> {
         let path = path_of(log, name)?;
@@ -96,10 +88,9 @@ impl HeldName {
         Ok(Self {
             log: Arc::clone(log),
             path,
-            until_ms,
+            selection,
             skips_damage,
             origin: Origin::here(),
-            packed_offsets: Mutex::default(),
             file,
         })
     }
@@ -111,29 +102,45 @@ impl HeldName {
         log.disk().remove_durably(&path).or_fail("cannot remove", &path).map(|()| true)
     }
 
-    /// The committed offset, or `None` if the name is new. Fails unless a scan can continue there.
+    /// The committed offset, or `None` if the name is new. Fails unless the scan can continue there.
     pub(crate) fn committed(&self) -> Result<Option<PhysicalOffset>> {
-        let Some(position) = self.with_file(&mut |locked| locked.saved.clone())?.position else {
-            return Ok(None);
-        };
-        match position.check_can_continue(&self.log, &self.path, self.skips_damage) {
-            // The scan reports lost files, or skips them.
-            Err(error) if error.status() != Status::MissingFile => Err(error),
-            _ => Ok(Some(PhysicalOffset::new(position.offset))),
+        let Saved { position, selection, .. } =
+            self.with_file(&mut |locked| locked.saved.clone())?;
+        let Some(position) = position else { return Ok(None) };
+        if let Some(earlier) = selection.filter(|earlier| *earlier != self.selection) {
+            let what = "this name has another selection, so the scan would miss messages";
+            return Err(Error::new(Status::InvalidArgument, what)
+                .at_path(&self.path)
+                .expected(earlier, &self.selection)
+                .advise("use another name, or give the offset at which this selection begins"));
         }
+        position.check_for_scan(&self.log, SavedIn::Name(&self.path), self.skips_damage)?;
+        Ok(Some(PhysicalOffset::new(position.offset)))
     }
 
-    /// Saves the offset at which a scan begins, whatever was saved before.
-    pub(crate) fn begin_at(&self, offset: PhysicalOffset) -> Result<()> {
-        let position = self.position_at(offset.get())?;
-        self.with_file(&mut |locked| {
-            let last = locked.saved.clone().unwrap_or_default();
-            if last.position.is_none() {
-                self.log.disk().sync_parent(&self.path).or_fail("cannot sync", &self.path)?;
+    /// Saves the position at which a scan begins and its selection, whatever was saved before.
+    pub(crate) fn begin_at(&self, position: &Position) -> Result<()> {
+        self.with_file(&mut |locked| self.overwrite(locked, position.clone()))
+    }
+
+    /// Gives a name without a selection that of the scan.
+    pub(crate) fn adopt_selection(&self) -> Result<()> {
+        self.with_file(&mut |locked| match locked.saved.clone()? {
+            Saved { position: Some(position), selection: None, .. } => {
+                self.overwrite(locked, position)
             }
-            locked.saved = Ok(last.overwrite(&*locked.file, &self.path, position.clone())?);
-            Ok(())
+            _ => Ok(()),
         })
+    }
+
+    fn overwrite(&self, locked: &mut LockedName, position: Position) -> Result<()> {
+        let mut last = locked.saved.clone().unwrap_or_default();
+        if last.position.is_none() {
+            self.log.disk().sync_parent(&self.path).or_fail("cannot sync", &self.path)?;
+        }
+        last.selection = Some(self.selection.clone());
+        locked.saved = Ok(last.overwrite(&*locked.file, &self.path, position)?);
+        Ok(())
     }
 
     fn with_file<T>(&self, act: &mut dyn FnMut(&mut LockedName) -> Result<T>) -> Result<T> {
@@ -144,56 +151,10 @@ impl HeldName {
         let closed = || Error::new(Status::StoreClosed, "the scan or its store was closed");
         self.file.lock().as_mut().ok_or_else(closed).and_then(act)
     }
-
-    fn position_at(&self, offset: u64) -> Result<Position> {
-        if let Some(pack) = pack_around(&self.log, offset)
-            && self.has_message_at(&pack.record(), offset)
-        {
-            return Ok(Position::after(offset, Some(&pack)));
-        }
-        check_is_border(&self.log, PhysicalOffset::new(offset))?;
-        Ok(Position::after(offset, self.last_record_before(offset)?.as_ref()))
-    }
-
-    /// A follower can commit after each message of a pack, so these are counted only once.
-    fn has_message_at(&self, pack: &RecordView<'_>, offset: u64) -> bool {
-        let start = pack.physical_offset().get();
-        let mut counted = self.packed_offsets.lock();
-        if counted.is_empty() || counted.start != start {
-            let count = pack.packed_count().filter(|count| *count <= pack.bytes().len());
-            *counted = start..start + count.unwrap_or(0) as u64;
-        }
-        counted.contains(&offset)
-    }
-
-    /// The record that ends at a border, or before the padding that ends there.
-    fn last_record_before(&self, border: u64) -> Result<Option<MessageView>> {
-        let start = border_before(&self.log, border)?;
-        let found = find_at(&self.log, start).filter(|_| start < border);
-        if found.is_some() || start == border {
-            return Ok(found);
-        }
-        let earlier = border_before(&self.log, start)?;
-        Ok(find_at(&self.log, earlier).filter(|_| earlier < start))
-    }
-
-    /// Lowers the end of a range to its first message after `until_time`. The scan has passed such
-    /// messages, but the next one, with a later time, must get them.
-    fn end_by_time(&self, from: u64, to: u64) -> Result<u64> {
-        let Some(later_ms) = self.until_ms.and_then(|until_ms| until_ms.checked_add(1)) else {
-            return Ok(to);
-        };
-        let from = PhysicalOffset::new(from.max(self.log.min_offset()));
-        let from = pack_around(&self.log, from.get()).map_or(from, |it| it.physical_offset());
-        let later = Selection { store_times: later_ms..=i64::MAX, ..Selection::default() };
-        let scan = Scan::new(&self.log, from, CrcCheck::Skip).ending_at(to);
-        let mut scan = scan.skipping_damage(&Arc::default()).keeping_damage().selecting(later);
-        Ok(scan.next().transpose()?.map_or(to, |first| first.physical_offset().get()))
-    }
 }
 
 impl SavePosition for HeldName {
-    fn commit(&self, offset: PhysicalOffset) -> Result<()> {
+    fn commit(&self, positions: &Positions, offset: PhysicalOffset) -> Result<()> {
         let path = &self.path;
         self.with_file(&mut |locked| {
             let last = locked.saved.clone()?;
@@ -206,9 +167,9 @@ impl SavePosition for HeldName {
                 return Err(error.advise("open the reader and the scan again"));
             }
             let from = last.position.as_ref().map_or(0, |position| position.offset);
-            let to = self.end_by_time(from, offset.get())?;
+            let to = positions.before_late(offset.get())?;
             if to > from {
-                locked.saved = Ok(last.write_next(&*locked.file, path, self.position_at(to)?)?);
+                locked.saved = Ok(last.write_next(&*locked.file, path, positions.at(to)?)?);
             }
             Ok(())
         })

@@ -4,20 +4,23 @@
 //! The follower writes that file, also from another process. The writer of the store reads it
 //! before it removes a log file, and lowers it after recovery has cut the log.
 //!
-//! `position.rs` has the format, and `held.rs` the name that a scan holds.
+//! `slots.rs` has the format, `selection.rs` what a name selects, and `held.rs` the name that a scan
+//! holds.
 
 mod held;
-mod position;
+mod selection;
+mod slots;
 
 use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 pub(crate) use held::{HeldName, HeldNames};
-use position::{Position, Saved};
+pub(crate) use selection::{NameSelection, Selected};
+use slots::Saved;
 
 use crate::collections::Sort;
-use crate::commit_log::record_before;
+use crate::commit_log::{Position, SavedIn, record_before};
 use crate::files::codec::is_name;
 use crate::files::mapped::MappedFileQueue;
 use crate::runtime::error::{Error, OrFail, Result};
@@ -39,6 +42,11 @@ pub(crate) const CATCH_UP_OR_DELETE: &str =
 pub struct FollowerInfo {
     /// The name.
     pub name: String,
+    /// The only topic that it reads, if it has one.
+    pub topic: Option<String>,
+    /// What it selects, such as `topic=orders filter=paid`, or `*` for all messages. A long text is
+    /// shortened. `None` if its file is damaged, or no scan has opened it since version 0.7.0.
+    pub selection: Option<String>,
     /// The physical offset that it has committed. 0 if its file cannot be read.
     pub offset: PhysicalOffset,
     /// The size of the log after that offset, in bytes.
@@ -47,6 +55,9 @@ pub struct FollowerInfo {
     pub is_open: bool,
     /// Why a scan cannot continue at that offset.
     pub problem: Option<Error>,
+    /// The same as text.
+    #[doc(hidden)]
+    pub problem_text: Option<String>,
 }
 
 /// What the names of a store say about a part of its log.
@@ -84,7 +95,7 @@ pub fn followed_before(log: &MappedFileQueue, end: u64) -> Result<FollowerProgre
             if position.offset < end {
                 Ok(false)
             } else {
-                position.check(log, &path, true).map(|()| true)
+                position.check(log, SavedIn::Name(&path), true).map(|()| true)
             }
         };
         match read_position(log.disk(), &path).and_then(|it| it.map(has_passed).transpose()) {
@@ -100,20 +111,44 @@ pub fn followed_before(log: &MappedFileQueue, end: u64) -> Result<FollowerProgre
 pub(crate) fn list(log: &MappedFileQueue, look: &dyn Fn()) -> Result<Vec<FollowerInfo>> {
     let mut followers = Vec::new();
     for (name, path) in files_of(log)? {
-        let Some(position) = read_position(log.disk(), &path).transpose() else { continue };
+        let Some(saved) = Saved::read_at(log.disk(), &path).transpose() else { continue };
         // The follower can know more of the log than this process.
         look();
+        let selection = saved.as_ref().ok().and_then(|saved| saved.selection.clone());
+        let position = saved.map(|saved| saved.position.unwrap_or_default());
         let offset = position.as_ref().map_or(0, |position| position.offset);
-        let check = |position: Position| position.check_can_continue(log, &path, false);
+        let check = |it: Position| it.check_can_continue(log, SavedIn::Name(&path), false);
+        let problem = position.and_then(check).err();
         followers.push(FollowerInfo {
             name,
+            topic: selection.as_ref().and_then(NameSelection::topic).map(str::to_owned),
+            selection: selection.map(|selection| selection.to_string()),
             offset: PhysicalOffset::new(offset),
-            lag_bytes: log.published().saturating_sub(offset.max(log.min_offset())),
+            lag_bytes: lag_bytes(log, offset),
             is_open: lock_length(&path, held::LOCKED_BYTE).is_ok_and(|found| found.is_some()),
-            problem: position.and_then(check).err(),
+            problem_text: problem.as_ref().map(Error::to_string),
+            problem,
         });
     }
     Ok(followers)
+}
+
+/// The lag of each name, without a look at the records of the log. A name whose file cannot be read
+/// needs the whole log.
+pub(crate) fn lags(log: &MappedFileQueue, look: &dyn Fn()) -> Vec<(String, u64)> {
+    let files = files_of(log).unwrap_or_default();
+    if !files.is_empty() {
+        look();
+    }
+    let lag_of = |(name, path): (String, PathBuf)| {
+        let position = read_position(log.disk(), &path).transpose()?;
+        Some((name, lag_bytes(log, position.map_or(0, |position| position.offset))))
+    };
+    files.into_iter().filter_map(lag_of).collect()
+}
+
+fn lag_bytes(log: &MappedFileQueue, offset: u64) -> u64 {
+    log.published().saturating_sub(offset.max(log.min_offset()))
 }
 
 /// Lowers the names that are after the `end` of a recovered log. If recovery `may_cut_durable`
@@ -155,7 +190,7 @@ pub(crate) fn fit_to_log(log: &MappedFileQueue, end: u64, may_cut_durable: bool)
 pub fn read_followers(log: &MappedFileQueue) -> Result<Vec<(String, Vec<u8>)>> {
     let mut followers = Vec::new();
     for (name, path) in files_of(log)? {
-        let bytes = log.disk().read_whole(&path, position::FILE_BYTES).if_exists();
+        let bytes = log.disk().read_whole(&path, slots::FILE_BYTES).if_exists();
         followers.extend(bytes.or_fail("cannot read", &path)?.map(|bytes| (name, bytes)));
     }
     Ok(followers)

@@ -437,8 +437,8 @@ options! {
     flush_consumer_offset_interval_ms: u64 = 5000,
         "flushConsumerOffsetInterval", value::positive_ms, from 1;
     /// Lets tails return messages before they are durable, so that they ask for no sync. With sync
-    /// flush, consumers and reads get them, too. In this name, "uncommitted" means "not yet
-    /// durable".
+    /// flush, consumers and reads get them, too. A reader needs it in its own options. In this name,
+    /// "uncommitted" means "not yet durable".
     read_uncommitted: bool = false, "readUnCommitted", value::switch;
     /// The delay of each level, as numbers with `s`, `m`, `h` or `d`. The first is level 1. A
     /// change does not affect scheduled messages.

@@ -10,12 +10,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use super::WatchedLog;
 use super::tail_limit::CHECK_INTERVAL;
+use super::{TailLimit, WatchedLog};
 use crate::commit_log::last_shutdown::ends_in_zero;
 use crate::commit_log::{LogItem, Records, ScanEnd};
 use crate::files::codec::record::CrcCheck;
-use crate::files::lock::{AbortMarker, is_locked};
+use crate::files::lock::{AbortMarker, LockMark, is_locked};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::wait::{Awaited, MarkPassed};
 use crate::runtime::watermark::ReadOnlyWatermark;
@@ -78,7 +78,44 @@ impl ScanEnd for DurableThere {
     }
 
     fn catch_up(self: Arc<Self>) -> Option<Box<dyn Awaited>> {
-        Arc::clone(&self.0).catch_up().or_else(|| self.0.own_sync())
+        self.0.catch_up_or_sync()
+    }
+}
+
+/// The same for a tail. RocketMQ does not show how far its log is durable, so a tail reads all of
+/// that.
+#[derive(Debug)]
+pub(super) struct DurableUnlessBroker(DurableThere, TailLimit);
+
+impl DurableUnlessBroker {
+    pub(super) fn of(watched: &Arc<WatchedLog>) -> Self {
+        Self(DurableThere(Arc::clone(watched)), TailLimit(Arc::clone(watched)))
+    }
+}
+
+impl ScanEnd for DurableUnlessBroker {
+    fn update_end(&self) {
+        self.0.update_end();
+    }
+
+    fn limit(&self, position: u64) -> u64 {
+        let Self(durable @ DurableThere(watched), of_broker) = self;
+        match durable.limit(position) {
+            limit if limit > position || !watched.durable_in_files.lock().may_be_of_broker => limit,
+            limit => limit.max(of_broker.limit(position)),
+        }
+    }
+
+    fn arrival(self: Arc<Self>, position: u64) -> Box<dyn Awaited> {
+        Arc::clone(&self.0.0).limit_passed(self, position)
+    }
+
+    fn check(&self) -> Result<()> {
+        self.1.check()
+    }
+
+    fn catch_up(self: Arc<Self>) -> Option<Box<dyn Awaited>> {
+        self.0.0.catch_up_or_sync()
     }
 }
 
@@ -91,6 +128,8 @@ pub(super) struct DurableInFiles {
     pub(super) unsynced: Option<Range<u64>>,
     /// Whether the last look has found that the files cannot tell.
     is_unknown: bool,
+    /// Whether it has found that RocketMQ was the last writer, or may have been.
+    may_be_of_broker: bool,
     /// The end of what this process has failed to sync, and the error. It never tries again,
     /// because the system reports a failed write only once.
     pub(super) failed_sync: Option<(u64, Error)>,
@@ -124,6 +163,8 @@ impl WatchedLog {
             last.checked_at = Some(Instant::now());
             let found = self.find_durable(&mut last);
             last.is_unknown = found.is_none();
+            last.may_be_of_broker = last.is_unknown && !is_locked(&self.store_path)
+                || matches!(LockMark::is_set(self.log.disk(), &self.store_path), Ok(false));
             let offset = last.offset.max(found.unwrap_or(0));
             last.offset = offset;
             // The next writer can have cut the log.

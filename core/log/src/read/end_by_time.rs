@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::commit_log::open_reverse;
+use crate::commit_log::{TimeLimit, open_reverse};
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::LockMark;
 use crate::files::mapped::MappedFileQueue;
@@ -14,8 +14,7 @@ use crate::files::mapped::MappedFileQueue;
 #[derive(Debug)]
 pub(super) struct EndByTime {
     pub(super) files: Arc<MappedFileQueue>,
-    /// The latest store time that the scan wants, in milliseconds since the Unix epoch.
-    pub(super) until_ms: i64,
+    pub(super) limit: Arc<TimeLimit>,
     /// The path of the store, if another process writes it.
     pub(super) followed_store: Option<PathBuf>,
 }
@@ -25,7 +24,7 @@ impl EndByTime {
     pub(super) fn is_reached(&self, border: u64) -> bool {
         let last = open_reverse(&self.files, 0..border, CrcCheck::Verify).next();
         let is_of_cairnlog = |path: &PathBuf| LockMark::is_set(self.files.disk(), path);
-        matches!(last, Some(Ok(last)) if last.store_timestamp_ms() > self.until_ms)
+        matches!(last, Some(Ok(last)) if self.limit.is_too_late(&last.record()))
             && self.followed_store.as_ref().is_none_or(|it| is_of_cairnlog(it).unwrap_or(false))
     }
 }

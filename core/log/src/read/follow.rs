@@ -116,6 +116,7 @@ impl WatchedLog {
             exchanged: Mutex::default(),
             next_file: Default::default(),
             own_sync: Mutex::default(),
+            sync_request: Mutex::default(),
             poller: Default::default(),
             watch: Mutex::default(),
             leader: OnceLock::new(),
@@ -134,6 +135,7 @@ impl WatchedLog {
     pub fn close(&self) {
         self.refuse_calls();
         self.log.committed().writable().close();
+        self.end_following();
         self.end_watch();
     }
 

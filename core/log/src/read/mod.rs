@@ -2,12 +2,14 @@
 //!
 //! `readable_log.rs` and `scan_options.rs` have the public calls, and `end_by_time.rs` ends a scan
 //! that waits. The other files follow a log that another process writes: `follow.rs` opens it,
-//! `files.rs` finds its files, `walk.rs` its new records, `jump.rs` the way over many of them, `end.rs` its end despite
-//! damage, `durable.rs` how far it is synced, and `tail_limit.rs` how far tails may read.
-//! `deletions.rs` finds the deleted topics. `waits.rs` and `poller.rs` wait for new records.
-//! `syncing_end.rs` asks a writer for syncs, and `own_sync.rs` syncs in place of a dead one.
+//! `files.rs` finds its files, `walk.rs` its new records, `jump.rs` the way over many of them,
+//! `end.rs` its end despite damage, `durable.rs` how far it is synced, and `tail_limit.rs` how far
+//! reads by queue may go. `deletions.rs` finds the deleted topics. `waits.rs` and `poller.rs` wait
+//! for new records. `syncing_end.rs` asks a writer for syncs, in a reader through `asked_sync.rs`.
+//! `own_sync.rs` syncs in place of a dead writer.
 
 mod activity;
+mod asked_sync;
 mod deletions;
 mod durable;
 mod end;
@@ -34,7 +36,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 pub use durable::DurableHere;
-use durable::DurableThere;
+use durable::{DurableThere, DurableUnlessBroker};
 pub use last_refresh::LastRefresh;
 pub use read_only_log::ReadOnlyLog;
 pub use readable_log::ReadableLog;
@@ -68,6 +70,7 @@ pub struct WatchedLog {
     next_file: files::NextFile,
     /// Locked while this process syncs in place of a dead writer.
     own_sync: Mutex<()>,
+    sync_request: Mutex<asked_sync::SyncRequest>,
     poller: poller::Poller,
     /// Lets go of removed files.
     watch: Mutex<Option<Service>>,

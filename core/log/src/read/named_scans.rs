@@ -45,9 +45,10 @@ impl ReadableLog {
             return Err(Error::new(Status::InvalidArgument, what));
         }
         let skips = options.on_damage == OnDamage::Skip;
-        let held = Arc::new(HeldName::take(self.files_now()?, name, options.until_time, skips)?);
+        let selection = options.name_selection();
+        let held = Arc::new(HeldName::take(self.files_now()?, name, selection, skips)?);
         self.refresh_now();
-        let scan = match options.from_offset {
+        let scan = match options.given_offset() {
             Some(from) => self.begin_name_at(&held, from, options)?,
             None => self.continue_name(&held, options)?,
         };
@@ -59,14 +60,14 @@ impl ReadableLog {
 
     fn continue_name(&self, held: &Arc<HeldName>, options: &ScanOptions<'_>) -> Result<Scan> {
         let Some(from) = held.committed()? else {
-            return self.begin_name_at(held, PhysicalOffset::default(), options);
+            return self.begin_name_at(held, options.initial_offset.unwrap_or_default(), options);
         };
         let scan = self.scan_holding(held, from, options)?;
         if scan.offset() > from {
             // 0 stands for the oldest message, but a name must not miss what was just removed.
             held.committed()?;
         }
-        Ok(scan)
+        held.adopt_selection().map(|()| scan)
     }
 
     fn begin_name_at(
@@ -75,13 +76,15 @@ impl ReadableLog {
         from: PhysicalOffset,
         options: &ScanOptions<'_>,
     ) -> Result<Scan> {
+        self.check_bookmark_of_scan(options)?;
         if !options.unpack {
             check_is_border(self.files_now()?, from)?;
         }
         loop {
             let scan = self.scan_holding(held, from, options)?;
             self.check_knows_durable()?;
-            held.begin_at(scan.offset())?;
+            self.check_bookmark_of_scan(options)?;
+            held.begin_at(&scan.positions().at(scan.offset().get())?)?;
             // A removal that has begun before does not know of this position.
             self.files_now()?.store_path.iter().for_each(|store_path| wait_for_removal(store_path));
             self.refresh_now();

@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use super::WatchedLog;
 use crate::checkpoint::{self, UNTRUSTED_CACHE};
+use crate::commit_log::ScanEnd;
 use crate::files::lock::{LockMark, LockOwner, lock_owner};
 use crate::runtime::error::{OrFail, Result};
 use crate::runtime::metrics;
@@ -59,6 +60,11 @@ impl WatchedLog {
     pub(super) fn own_sync(self: &Arc<Self>) -> Option<Box<dyn Awaited>> {
         let sync = || Box::new(OwnSync { watched: Arc::clone(self), ended: None }) as _;
         self.needs_own_sync().then(sync)
+    }
+
+    /// What must happen before the durable end is known.
+    pub(super) fn catch_up_or_sync(self: &Arc<Self>) -> Option<Box<dyn Awaited>> {
+        Arc::clone(self).catch_up().or_else(|| self.own_sync())
     }
 
     /// Makes that sync. [`Self::check_own_sync`] reports a failure.

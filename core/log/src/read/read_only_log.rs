@@ -11,7 +11,7 @@ use crate::runtime::metrics::Metrics;
 use crate::sys::disk::OsDisk;
 
 /// A log that another process may be writing, from [`Log::open_reader`](crate::Log::open_reader).
-/// It takes no lock, changes nothing, and sees new messages.
+/// It keeps no writer out, changes nothing, and sees new messages.
 #[derive(Debug)]
 pub struct ReadOnlyLog {
     readable: ReadableLog,

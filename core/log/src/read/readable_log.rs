@@ -12,13 +12,14 @@ use super::{DurableHere, DurableThere, OnDamage, ScanOptions, SyncingEnd, Watche
 use crate::append::Appender;
 use crate::commit_log::presence::check_none_lost;
 use crate::commit_log::{
-    self, Batch, Deletions, MessageView, Scan, ScanContext, ScanEnd, check_range,
+    self, Batch, Bookmark, Deletions, MessageView, Positions, SavedIn, Scan, ScanContext, ScanEnd,
+    TimeLimit, check_range,
 };
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::filter::Selection;
-use crate::followers::HeldNames;
+use crate::followers::{self, HeldNames};
 use crate::options::Role;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
@@ -163,9 +164,9 @@ impl ReadableLog {
     /// It also returns messages that are appended later, and can wait for them.
     ///
     /// It returns what the reads of all topics return: a delayed message when it is due, and that
-    /// of a transaction when it is committed. Retries, dead letters and moved jobs are messages,
-    /// too. Only [`Self::read_log`] also has the records that the store writes for itself, and the
-    /// messages of deleted topics.
+    /// of a transaction when it is committed. It leaves out retries and dead letters, which are
+    /// copies for one group. [`Self::read_log`] has these, the records that the store writes for
+    /// itself, and the messages of deleted topics.
     ///
     /// # Errors
     ///
@@ -198,6 +199,7 @@ impl ReadableLog {
     /// - [`Status::TopicEmpty`], [`Status::TopicTooLong`], [`Status::TopicIllegal`]: there can be
     ///   no such topic.
     /// - [`Status::MissingFile`]: the oldest log file is lost, and the scan would need it.
+    /// - [`Status::Corruption`]: the log before its bookmark or its name has changed.
     pub fn scan_with(&self, options: &ScanOptions<'_>) -> Result<Scan> {
         Ok(self.select(self.scan_unselected(options)?, Selection::of(options)))
     }
@@ -215,7 +217,7 @@ impl ReadableLog {
     /// Like [`Self::scan_with`], but leaves it to the caller to [select](Self::select) messages.
     #[doc(hidden)]
     pub fn scan_unselected(&self, options: &ScanOptions<'_>) -> Result<Scan> {
-        let ScanOptions { from_offset, reverse, durable, on_damage, .. } = *options;
+        let ScanOptions { reverse, durable, on_damage, .. } = *options;
         options.check(self.clock())?;
         if let Some(name) = options.name {
             return self.scan_named(name, options);
@@ -227,15 +229,16 @@ impl ReadableLog {
         let skips = on_damage == OnDamage::Skip;
         let crc = if skips { CrcCheck::Verify } else { self.crc };
         let end = match options.held_name {
-            Some(_) if let Some(end) = SyncingEnd::of(self) => Some(Arc::new(end) as _),
-            _ if durable => Some(self.durable_end()),
-            _ => self.readable_end(),
+            Some(_) => Some(Arc::new(SyncingEnd::of_name(self)) as _),
+            None if durable => Some(self.durable_end()),
+            None => self.readable_end(),
         };
         let mut scan = if reverse {
             let range = reverse_range(files, options, end.as_ref())?;
-            commit_log::open_reverse(files, range, crc)
+            commit_log::open_reverse(files, range, crc).with_positions(self.positions_for(options))
         } else {
-            let from = from_offset.unwrap_or_default();
+            self.check_bookmark_of_scan(options)?;
+            let from = options.first_offset().unwrap_or_default();
             let start = self.start_of_scan(from);
             let scan = match start.and_then(|start| commit_log::open_scan(files, start, crc)) {
                 // Its first step skips the lost files, and reports them.
@@ -244,7 +247,11 @@ impl ReadableLog {
                 }
                 opened => opened?,
             };
-            self.with_end(scan, options)
+            if scan.offset() > from {
+                // 0 stands for the oldest message, but a bookmark must not miss what was just removed.
+                self.check_bookmark_of_scan(options)?;
+            }
+            self.with_end(scan.with_positions(self.positions_for(options)), options)
         };
         if skips {
             scan = scan.skipping_damage(&self.scans);
@@ -256,11 +263,39 @@ impl ReadableLog {
         Ok(scan.with_end(end))
     }
 
+    /// `None` if the scan needs none until the program asks for a position.
+    fn positions_for(&self, options: &ScanOptions<'_>) -> Option<Arc<Positions>> {
+        options.positions.clone().or_else(|| {
+            let limit = TimeLimit::new(&self.files, options.until_time?, self.clock());
+            let begin = options.began_at.or(options.first_offset()).unwrap_or_default();
+            Some(Arc::new(Positions::new(&self.files, begin.get(), Some(limit))))
+        })
+    }
+
+    /// Fails if the options have a bookmark at which no scan can continue.
+    pub(super) fn check_bookmark_of_scan(&self, options: &ScanOptions<'_>) -> Result<()> {
+        let Some(Bookmark(position)) = &options.bookmark else { return Ok(()) };
+        self.refresh_now();
+        let skips = options.on_damage == OnDamage::Skip;
+        let checked = position.check_for_scan(&self.files, SavedIn::Bookmark, skips);
+        self.check().and(checked)
+    }
+
+    /// The offset of the bookmark of a tail, if it has one. Fails if the log before it has changed.
+    /// The tail has its own rule for removed files.
+    #[doc(hidden)]
+    pub fn check_bookmark(&self, options: &ScanOptions<'_>) -> Result<Option<PhysicalOffset>> {
+        options.check_start()?;
+        let Some(bookmark @ Bookmark(position)) = &options.bookmark else { return Ok(None) };
+        let checked = position.check(self.files_now()?, SavedIn::Bookmark, false);
+        self.check().and(checked).map(|()| Some(bookmark.offset()))
+    }
+
     /// Makes a new scan that reads forwards end where its options say.
     fn with_end(&self, scan: Scan, options: &ScanOptions<'_>) -> Scan {
         let scan = scan.ending_at(options.until.map_or(u64::MAX, PhysicalOffset::get));
-        let Some(until_ms) = options.until_time else { return scan };
-        if options.from_time > Some(until_ms) {
+        let Some(limit) = scan.time_limit().cloned() else { return scan };
+        if options.from_time > Some(limit.until_ms) {
             return scan.ending_at(0);
         }
         let followed_store = match &self.written_by {
@@ -271,7 +306,7 @@ impl ReadableLog {
             WrittenBy::ThisProcess(_) => None,
             WrittenBy::OtherProcess(watched) => Some(watched.store_path.clone()),
         };
-        let end = EndByTime { files: Arc::clone(&self.files), until_ms, followed_store };
+        let end = EndByTime { files: Arc::clone(&self.files), limit, followed_store };
         scan.ending_if(move |border| end.is_reached(border))
     }
 
@@ -315,11 +350,17 @@ impl ReadableLog {
         }
     }
 
-    /// Adds what the scans of this store or reader have counted to the metrics of the writer.
+    /// Adds the lags of followers to the metrics of the writer, and what the scans of this store or
+    /// reader have counted.
     #[doc(hidden)]
     #[must_use]
     pub fn with_metrics_of_scans(&self, metrics: Metrics) -> Metrics {
-        Metrics { skipped_bytes: self.scans.skipped_bytes.load(Ordering::Relaxed), ..metrics }
+        let lags = || followers::lags(&self.files, &|| self.refresh_now());
+        Metrics {
+            skipped_bytes: self.scans.skipped_bytes.load(Ordering::Relaxed),
+            follower_lag_bytes: self.check().map_or(Vec::new(), |()| lags()),
+            ..metrics
+        }
     }
 
     /// Like [`Self::scan`], but 0 stands for the oldest message.

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::commit_log::{SavePosition, Scan, Unpack, check_key, check_topic};
+use crate::commit_log::{Bookmark, Positions, SavePosition, Scan, Unpack, check_key, check_topic};
 use crate::files::clock::Clock;
 use crate::filter::{Filter, Selection};
+use crate::followers::{NameSelection, Selected};
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
@@ -46,11 +47,20 @@ pub struct ScanOptions<'a> {
     /// an earlier one. Forwards, `None` and 0 mean the oldest message. A reverse scan returns the
     /// messages before this offset, and `None` means the end of the log.
     pub from_offset: Option<PhysicalOffset>,
+    /// The [bookmark](crate::Scan::bookmark) at which the scan begins. The scan fails with
+    /// [`Status::Corruption`] if the log before it is no longer the same, and with
+    /// [`Status::OffsetOutOfRange`] if retention has removed messages after it. It cannot be a
+    /// reverse one, or have another `from_offset` than 0.
+    pub bookmark: Option<Bookmark>,
+    /// The physical offset at which a new name begins, such as the end of the log. It does not move
+    /// a name that has a position. Without a name, it counts if the scan has neither a bookmark nor
+    /// a `from_offset`.
+    pub initial_offset: Option<PhysicalOffset>,
     /// The physical offset at which the scan ends for good. Forwards, it returns the messages that
     /// begin before this offset. A reverse scan returns those that begin at or after it.
     pub until: Option<PhysicalOffset>,
     /// Only messages of this topic, from all its queues. It can also be a topic of the store, such
-    /// as that in which delayed messages wait.
+    /// as that of a group's dead letters.
     pub topic: Option<&'a str>,
     /// Only messages that match.
     pub filter: Option<Filter>,
@@ -95,17 +105,31 @@ pub struct ScanOptions<'a> {
     /// `|`.
     ///
     /// The scan begins at the saved position, and with a new name at the oldest message. A
-    /// `from_offset` replaces the position at once. The scan returns only durable messages. It
-    /// holds the name until it is dropped or its store is closed, and cannot be a reverse one.
+    /// `from_offset` or a bookmark replaces the position at once. Without one, the scan fails with
+    /// [`Status::InvalidArgument`] if the name has had another topic, key or filter.
+    ///
+    /// The scan returns only durable messages. It holds the name until it is dropped or its store is
+    /// closed, and cannot be a reverse one.
     pub name: Option<&'a str>,
-    /// See [`Self::continuing`].
+    /// Describes what the caller tests of each message itself, so that a name can remember it.
+    #[doc(hidden)]
+    pub tested_later: String,
+    /// Whether another scan will [continue](Self::continuing) this one before it is read. It then
+    /// need not search for the jobs with its key.
+    #[doc(hidden)]
+    pub is_only_opened: bool,
+    /// These are from the scan that it continues.
     pub(super) held_name: Option<Arc<dyn SavePosition>>,
+    pub(super) positions: Option<Arc<Positions>>,
+    pub(super) began_at: Option<PhysicalOffset>,
 }
 
 impl Default for ScanOptions<'_> {
     fn default() -> Self {
         Self {
             from_offset: None,
+            bookmark: None,
+            initial_offset: None,
             until: None,
             topic: None,
             filter: None,
@@ -120,7 +144,11 @@ impl Default for ScanOptions<'_> {
             unpack: true,
             is_unpack_named: false,
             name: None,
+            tested_later: String::new(),
+            is_only_opened: false,
             held_name: None,
+            positions: None,
+            began_at: None,
         }
     }
 }
@@ -134,6 +162,16 @@ impl<'a> ScanOptions<'a> {
     /// Sets [`from_offset`](#structfield.from_offset).
     pub fn from_offset(self, offset: PhysicalOffset) -> Self {
         Self { from_offset: Some(offset), ..self }
+    }
+
+    /// Sets [`bookmark`](#structfield.bookmark).
+    pub fn bookmark(self, bookmark: Bookmark) -> Self {
+        Self { bookmark: Some(bookmark), ..self }
+    }
+
+    /// Sets [`initial_offset`](#structfield.initial_offset).
+    pub fn initial_offset(self, offset: PhysicalOffset) -> Self {
+        Self { initial_offset: Some(offset), ..self }
     }
 
     /// Sets [`until`](#structfield.until).
@@ -209,21 +247,59 @@ impl<'a> ScanOptions<'a> {
         Self { name: Some(name), ..self }
     }
 
-    /// For a scan that continues another one at an offset, under the name that this one holds.
+    /// For a scan that continues one with these options at an offset. If that still exists, they
+    /// share its name and its present time.
     #[doc(hidden)]
-    pub fn continuing(self, scan: &Scan, offset: PhysicalOffset) -> Self {
-        match scan.held_name() {
-            Some(name) => self.holding(Arc::clone(name), offset),
-            None => self.from_offset(offset),
+    pub fn continuing(self, scan: Option<&Scan>, offset: PhysicalOffset) -> Self {
+        let began_at = Some(self.first_offset().unwrap_or_default());
+        let positions = scan.map(|scan| Arc::clone(scan.positions()));
+        let options = Self { began_at, positions, is_only_opened: false, ..self };
+        match scan.and_then(Scan::held_name) {
+            Some(name) => options.holding(Arc::clone(name), offset),
+            None => options.only_from(offset),
         }
     }
 
     pub(super) fn holding(self, name: Arc<dyn SavePosition>, offset: PhysicalOffset) -> Self {
-        Self { name: None, held_name: Some(name), ..self }.from_offset(offset).durable(true)
+        Self { name: None, held_name: Some(name), ..self }.only_from(offset).durable(true)
+    }
+
+    fn only_from(self, offset: PhysicalOffset) -> Self {
+        Self { bookmark: None, initial_offset: None, ..self }.from_offset(offset)
+    }
+
+    /// The offset that the program has given, in either form.
+    pub(super) fn given_offset(&self) -> Option<PhysicalOffset> {
+        self.bookmark.as_ref().map(Bookmark::offset).or(self.from_offset)
+    }
+
+    /// The offset at which the scan begins, unless its name has a position.
+    pub(super) fn first_offset(&self) -> Option<PhysicalOffset> {
+        self.given_offset().or(self.initial_offset)
+    }
+
+    pub(super) fn name_selection(&self) -> NameSelection {
+        let Self { topic, queue_id, key, ref filter, ref tested_later, .. } = *self;
+        NameSelection::of(&Selected { topic, queue_id, key, filter: filter.as_ref(), tested_later })
+    }
+
+    pub(super) fn check_start(&self) -> Result<()> {
+        let what = match self.bookmark {
+            Some(_) if self.reverse => return Err(Scan::refusal_of_bookmark()),
+            Some(_) if self.from_offset.is_some_and(|from| from.get() > 0) => {
+                "a scan begins at a bookmark or at an offset, and has got both"
+            }
+            None if self.reverse && self.initial_offset.is_some() => {
+                "a reverse scan cannot have an initial offset"
+            }
+            _ => return Ok(()),
+        };
+        Err(Error::new(Status::InvalidArgument, what))
     }
 
     /// Refuses a topic, a key or times that have no meaning.
     pub(super) fn check(&self, clock: &dyn Clock) -> Result<()> {
+        self.check_start()?;
         self.topic.map_or(Ok(()), check_topic)?;
         self.key.map_or(Ok(()), check_key)?;
         self.from_time.map_or(Ok(()), |time| clock.check_not_seconds(time, "from_time"))?;
@@ -248,6 +324,7 @@ impl Selection {
             filter: options.filter.clone(),
             key: options.key.map(str::to_owned),
             store_times: earliest_ms..=options.until_time.unwrap_or(i64::MAX),
+            time_limit: None,
             unpacks: options.unpack,
             stand_ins: Vec::new(),
             all_records: options.all_records,

@@ -1,6 +1,6 @@
-//! The end of the log for a tail in the writer or in one of its clients. The tail returns only
-//! durable messages, and asks for the sync of the others. Otherwise a saved offset could outlive
-//! its messages in a power failure, and would then skip new ones.
+//! The end of the log for a tail, or for a scan with a name. It returns only durable messages, and
+//! asks for the sync of the others. Otherwise a saved offset could outlive its messages in a power
+//! failure, and would then skip new ones.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use super::readable_log::WrittenBy;
-use super::{ReadableLog, TailLimit};
+use super::{DurableUnlessBroker, ReadableLog, TailLimit, WatchedLog};
 use crate::append::Pending;
 use crate::commit_log::{AskForSync, ScanEnd};
 use crate::flush::store_closed;
@@ -24,17 +24,24 @@ pub struct SyncingEnd {
 }
 
 impl SyncingEnd {
-    /// `None` for a reader, which cannot ask for a sync.
-    pub fn of(log: &ReadableLog) -> Option<Self> {
-        let can_ask = match &log.written_by {
-            WrittenBy::ThisProcess(_) => true,
-            WrittenBy::OtherProcess(watched) => watched.has_leader(),
-        };
-        can_ask.then(|| Self { log: log.clone(), durable: log.durable_end() })
+    /// For a tail.
+    pub fn of(log: &ReadableLog) -> Self {
+        let of_reader = log.of_reader().map(|it| Arc::new(DurableUnlessBroker::of(it)) as _);
+        Self::at(log, of_reader.unwrap_or_else(|| log.durable_end()))
     }
 
-    /// Asks for the sync of all that was appended, at the pace that tails share. In a client, the
-    /// wait also ends without that sync if the leader is stalled.
+    /// For a scan with a name, which fails beside RocketMQ.
+    pub(super) fn of_name(log: &ReadableLog) -> Self {
+        Self::at(log, log.durable_end())
+    }
+
+    fn at(log: &ReadableLog, durable: Arc<dyn ScanEnd>) -> Self {
+        log.of_reader().iter().for_each(|watched| watched.begin_following());
+        Self { log: log.clone(), durable }
+    }
+
+    /// Lets the writer or a client ask for the sync of all that was appended, at the pace that tails
+    /// share. In a client, the wait also ends without that sync if the leader is stalled.
     pub fn request(&self) -> Result<Pending> {
         self.log.check()?;
         match &self.log.written_by {
@@ -109,7 +116,22 @@ impl ScanEnd for SyncingEnd {
 
 impl AskForSync for SyncingEnd {
     fn begin_sync(&self) -> Result<Box<dyn Awaited>> {
-        Ok(Box::new(Synced(self.request()?)))
+        match self.log.of_reader() {
+            Some(watched) => {
+                self.log.check().and_then(|()| watched.ask_for_sync(Arc::clone(&self.durable)))
+            }
+            None => Ok(Box::new(Synced(self.request()?))),
+        }
+    }
+}
+
+impl ReadableLog {
+    /// `None` in the writer and its clients.
+    fn of_reader(&self) -> Option<&Arc<WatchedLog>> {
+        match &self.written_by {
+            WrittenBy::OtherProcess(watched) if !watched.has_leader() => Some(watched),
+            _ => None,
+        }
     }
 }
 

@@ -1,5 +1,6 @@
-//! The end of the log for the tails of a reader. If the writer has synchronous flush, they return
-//! only durable messages. After its death, the reader [syncs the rest itself](super::own_sync).
+//! The end of the log for a reader's reads by queue, and for its tails that ask for no sync. If the
+//! writer has synchronous flush, they return only durable messages. After its death, the reader
+//! [syncs the rest itself](super::own_sync).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -55,7 +56,7 @@ impl ScanEnd for TailLimit {
     }
 
     fn catch_up(self: Arc<Self>) -> Option<Box<dyn Awaited>> {
-        Arc::clone(&self.0).catch_up().or_else(|| self.0.own_sync())
+        self.0.catch_up_or_sync()
     }
 
     fn check(&self) -> Result<()> {

@@ -8,9 +8,9 @@
 //! 3. If a wanted message waits for a sync, the call asks for it and waits.
 //! 4. While the call has time, it waits for new messages.
 //!
-//! The timeout ends only the last of these waits. So a call finds each message that was appended
-//! before it. After the timeout, it asks for only one more sync, because a stalled leader makes
-//! none.
+//! The timeout ends only the last of these waits, and that for a sync which is overdue. So a call
+//! finds each message that was appended before it. After the timeout, it asks for only one more
+//! sync, because a stalled leader makes none.
 
 use std::time::{Duration, Instant};
 
@@ -154,6 +154,9 @@ impl Call {
         let has_time = self.has_time();
         let sync = if self.has(HAS_LAST_SYNC) { None } else { end.begin_sync() };
         let step = match sync {
+            Some(Ok(sync)) if sync.is_overdue() => {
+                Ok(if has_time { self.wait_for(sync) } else { Step::TimedOut })
+            }
             Some(sync) => sync.map(|sync| {
                 self.flags |= if has_time { 0 } else { HAS_LAST_SYNC };
                 Step::Wait(Wait::required(sync, end.has_messages_left(true)))

@@ -19,6 +19,11 @@ pub trait Awaited: Send + Sync {
 
     /// Is ready when it has happened, or can no longer happen.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<()>>;
+
+    /// Whether it is a sync that may never come, so that a call waits only while it has time.
+    fn is_overdue(&self) -> bool {
+        false
+    }
 }
 
 opaque_debug!(Awaited);

@@ -9,7 +9,7 @@ use super::scene::{Scene, fill};
 use crate::test_hooks::fault_disk::{Call, Hits};
 use crate::test_hooks::{PATIENCE, SEGMENT};
 use crate::{
-    DamagePolicy, Error, FlushMode, Log, Message, OnDamage, PhysicalOffset, ReadOnlyLog,
+    DamagePolicy, Error, Filter, FlushMode, Log, Message, OnDamage, PhysicalOffset, ReadOnlyLog,
     ReadableLog, Scan, ScanOptions, Status, WhenFull,
 };
 
@@ -372,4 +372,68 @@ fn a_commit_fails_after_the_store_was_moved_away() {
     fs::rename(scene.path(), aside.path().join("old")).unwrap();
     fs::rename(restored.path(), scene.path()).unwrap();
     assert_eq!(scan.commit().unwrap_err().status(), Status::Corruption);
+}
+
+fn selection(log: &ReadableLog) -> Option<String> {
+    log.followers().unwrap().remove(0).selection
+}
+
+#[test]
+fn a_name_refuses_another_selection_without_a_position() {
+    let scene = scene();
+    let log = scene.open().unwrap();
+    append(&log, "a b");
+    let tags = |text| Filter::tags(text).unwrap();
+    let long = "x".repeat(300);
+    let (first, second) = (format!("{long}1"), format!("{long}2"));
+    let all = [
+        uplink(),
+        uplink().topic("t"),
+        uplink().topic(&long[..255]).key(&first),
+        uplink().topic(&long[..255]).key(&second),
+        uplink().topic("t").filter(tags("new")),
+        uplink().topic("t").filter(tags("new || paid")),
+    ];
+    for (number, options) in all.iter().enumerate() {
+        drop(log.scan_with(&options.clone().from_offset(PhysicalOffset::new(0))).unwrap());
+        for (other_number, other) in all.iter().enumerate() {
+            let status = log.scan_with(other).err().map(|error| error.status());
+            assert_eq!(status, (number != other_number).then_some(Status::InvalidArgument));
+        }
+    }
+    log.scan_with(&uplink().topic("t").filter(tags("paid||new"))).unwrap().commit().unwrap();
+    assert_eq!(selection(&reader(&scene)).unwrap(), "topic=t filter=new || paid");
+    let said = refusal(&log, &uplink().initial_offset(log.max_offset())).to_string();
+    assert!(said.contains("topic=t filter=new || paid") && said.contains('*'), "{said}");
+}
+
+#[test]
+fn a_name_of_the_last_release_takes_the_next_selection() {
+    let scene = scene();
+    let log = scene.open().unwrap();
+    append(&log, "a b");
+    assert_eq!(forward(&log, 1), "a");
+    let file = fs::File::options().write(true).open(file_of_uplink(&scene)).unwrap();
+    // That version has zeros there. In the other slot, the bytes are damaged.
+    file.write_all_at(&[0; 456], 56).unwrap();
+    assert_eq!(selection(&log).unwrap(), "*");
+    file.write_all_at(&[1], 512 + 57).unwrap();
+    assert_eq!(selection(&log), None);
+
+    assert_eq!(take(&mut log.scan_with(&uplink().topic("t")).unwrap(), 9), "b");
+    assert_eq!(refusal(&log, &uplink()).status(), Status::InvalidArgument);
+}
+
+#[test]
+fn the_lag_of_each_name_is_a_metric() {
+    let scene = scene();
+    let log = scene.open().unwrap();
+    append(&log, "a b");
+    forward(&log, 1);
+    let lag = log.max_offset().get() / 2;
+    for metrics in [log.metrics(), reader(&scene).metrics().unwrap().unwrap()] {
+        let line =
+            format!("cairnlog_follower_lag_bytes{{store=\"s\",follower=\"uplink\"}} {lag}\n");
+        assert!(metrics.to_prometheus("s").contains(&line));
+    }
 }

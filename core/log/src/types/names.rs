@@ -72,6 +72,17 @@ pub fn is_internal_topic(topic: &[u8]) -> bool {
         || topic.starts_with(REVIVE_TOPIC_PREFIX.as_bytes())
 }
 
+/// The first byte of each topic with retries or dead letters.
+pub(crate) const FAILED_TOPIC_INITIAL: u8 = b'%';
+
+/// Whether a scan of all topics leaves a topic out. It is internal, or has the retries or dead
+/// letters of a group.
+pub fn is_hidden_topic(topic: &[u8]) -> bool {
+    const PREFIXES: [&str; 3] =
+        [RETRY_TOPIC_PREFIX, CLUSTER_RETRY_PREFIX, DEAD_LETTER_TOPIC_PREFIX];
+    is_internal_topic(topic) || PREFIXES.iter().any(|prefix| topic.starts_with(prefix.as_bytes()))
+}
+
 /// The two topics with the retries of a group: the usual one, and that of a cluster.
 pub fn retry_topics(group: &str) -> [String; 2] {
     [format!("{RETRY_TOPIC_PREFIX}{group}"), cluster_retry_topic(group)]

@@ -9,7 +9,7 @@ use super::{Reading, Source};
 use crate::filter::Filter;
 use crate::indexes::consume_queue::{ConsumeQueue, Unit};
 use crate::runtime::error::{Error, Result};
-use crate::types::names::is_internal_topic;
+use crate::types::names::is_hidden_topic;
 use crate::types::status::Status;
 
 /// What became of the messages that a tail has not returned, in the order of severity.
@@ -77,7 +77,7 @@ impl Reading {
             loss => loss,
         };
         for known in queues {
-            let is_hidden = unread.topic.is_none() && is_internal_topic(known.topic().as_bytes());
+            let is_hidden = unread.topic.is_none() && is_hidden_topic(known.topic().as_bytes());
             if is_hidden || unread.queue_id.is_some_and(|id| id != known.queue_id()) {
                 continue;
             }

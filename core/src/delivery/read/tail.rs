@@ -2,11 +2,12 @@
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairnlog_log::MessageView;
 use cairnlog_log::bindings::{ReadInto, Source};
-use cairnlog_log::internals::AskForSync;
+use cairnlog_log::internals::{AskForSync, ScanEnd};
 
 use super::tail_steps::{QueueReader, advance, step};
 use super::{AnyQueues, QueueBatch, ReadRequest, TailRules};
@@ -108,7 +109,8 @@ impl Tail {
     ///   not returned are gone.
     /// - [`Status::StoreClosed`](crate::Status::StoreClosed): the store was closed, and the tail
     ///   cannot read all its messages.
-    /// - Those of [`Store::flush`](crate::Store::flush): the sync of the next message failed.
+    /// - Those of [`Store::flush`](crate::Store::flush): the sync of the next message failed. In a
+    ///   reader, that is [`Status::Fenced`](crate::Status::Fenced).
     /// - Those of [`crate::ReadableStore::read`]. If files of the queue are lost, a reader fails
     ///   only when the time has run out without a writer, which builds them again.
     #[inline]
@@ -204,7 +206,7 @@ impl ReadEnd for Tail {
     }
 
     fn catch_up(&self) -> Option<Box<dyn Awaited>> {
-        self.queues.catch_up()
+        self.queues.catch_up().or_else(|| Arc::new(self.rules.awaited_sync()?.clone()).catch_up())
     }
 
     fn begin_sync(&self) -> Option<Result<Box<dyn Awaited>>> {

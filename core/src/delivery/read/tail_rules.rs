@@ -94,13 +94,16 @@ impl TailRules {
         if self.is_strict {
             from = self.first_left(reading, request)?;
         }
-        if self.end.is_some()
-            && let Some(last) = from.checked_sub(1)
-            && let Some(queue) = reading.queue(topic, queue_id)?
-            && queue.range().contains(&last)
-        {
-            // The first read reports damage.
-            self.begins_after = queue.physical_offset_before(from).unwrap_or_default();
+        if let Some(last) = from.checked_sub(1).filter(|_| self.end.is_some()) {
+            self.begins_after = match reading.queue(topic, queue_id)? {
+                // The first read reports damage.
+                Some(queue) if last < queue.range().end => {
+                    let is_kept = queue.range().contains(&last);
+                    is_kept.then(|| queue.physical_offset_before(from).ok()?).flatten()
+                }
+                // A reader has found it in the log.
+                _ => reading.log.committed().get().checked_sub(1).filter(|_| from <= end),
+            };
         }
         Ok(from..end)
     }
@@ -248,20 +251,34 @@ impl TailRules {
         if durable > needed {
             return Ok(());
         }
-        let Some(queue) = reading.queue(topic, queue_id)? else { return Ok(()) };
         let passed = request.offset.cast_unsigned().max(batch.range.start);
         let passed = passed..batch.next_offset.cast_unsigned();
-        for unit in queue.units(passed.clone()) {
+        let is_durable = |it: &MessageView| it.physical_offset().get() < durable;
+        let count = batch.messages.partition_point(is_durable);
+        let queue = reading.queue(topic, queue_id)?;
+        let files_end = queue.as_ref().map_or(0, |queue| queue.range().end);
+        let mut first = None;
+        for unit in queue.iter().flat_map(|queue| queue.units(passed.clone())) {
             let unit = unit?;
             if unit.physical_offset >= durable && unit.index < passed.end {
-                let is_durable = |it: &MessageView| it.physical_offset().get() < durable;
-                let count = batch.messages.partition_point(is_durable);
-                self.note_examined(request, batch.messages.get(count), batch.next_offset);
-                batch.messages.truncate(count);
-                batch.next_offset = signed(unit.index.max(passed.start));
-                self.unsynced = Some(unit.physical_offset);
+                first = Some((unit.index, unit.physical_offset));
                 break;
             }
+        }
+        // A reader takes the rest from the log. There, it knows only the messages that it wants.
+        if first.is_none() && files_end < passed.end && durable < reading.log.committed().get() {
+            let end_of = |it: &MessageView| {
+                let count = it.record().message_count_in(topic);
+                it.offset_as_read_from(topic, queue_id).get() + u64::from(count)
+            };
+            first =
+                Some((batch.messages[..count].last().map_or(0, end_of).max(files_end), durable));
+        }
+        if let Some((index, physical_offset)) = first {
+            self.note_examined(request, batch.messages.get(count), batch.next_offset);
+            batch.messages.truncate(count);
+            batch.next_offset = signed(index.max(passed.start));
+            self.unsynced = Some(physical_offset);
         }
         Ok(())
     }

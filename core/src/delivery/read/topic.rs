@@ -170,7 +170,7 @@ impl ReadEnd for TopicTail {
     }
 
     fn catch_up(&self) -> Option<Box<dyn Awaited>> {
-        self.first().catch_up()
+        self.tails.iter().find_map(Tail::catch_up)
     }
 
     fn begin_sync(&self) -> Option<Result<Box<dyn Awaited>>> {

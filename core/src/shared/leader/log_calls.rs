@@ -32,8 +32,7 @@ impl LogCalls<'_> {
 
     /// Like [`Self::flush`], at the pace that all tails share.
     pub(super) fn sync_for_tails(&self) -> Result<Positions> {
-        let end = SyncingEnd::of(&self.engine.writer.log);
-        end.map_or(Ok(()), |end| end.request()?.wait()).and_then(|()| self.positions())
+        SyncingEnd::of(&self.engine.writer.log).request()?.wait().and_then(|()| self.positions())
     }
 
     /// Brings all messages into their queues that may be there, and those before `appended`.

@@ -212,7 +212,7 @@ impl World {
             let has_both = |sent: &Sent| (sent.topic, sent.key) == (topic, KEYS[0]);
             self.compare(&format!("{role}: key in {topic}"), by_key.into_iter().map(Ok), has_both);
         }
-        self.compare(role, store.tail_log(None, START, None).unwrap(), |_| true);
+        self.compare(role, store.tail_log(&ScanOptions::new()).unwrap(), |_| true);
         for (topic, id) in &self.deleted {
             assert!(store.find_by_message_id(topic, id).unwrap().is_none(), "{role}: {id}");
         }

@@ -10,8 +10,8 @@ use super::*;
 use crate::boundary::write_optional_error;
 use crate::interrupts::answered;
 use crate::results::{
-    write_backlog, write_group_progress, write_job_info, write_job_page, write_removed_files,
-    write_series_info, write_store_stats, write_worker_info,
+    write_backlog, write_follower_info, write_group_progress, write_job_info, write_job_page,
+    write_removed_files, write_series_info, write_store_stats, write_worker_info,
 };
 use crate::values::{self, byte_array, text};
 
@@ -84,6 +84,8 @@ pub(super) const CALLS: &[Entry] = &[
     native! { store_persist_offsets(store: StoreHandle) },
     native! { store_delete_group(store: StoreHandle, group: jbyte[]) -> jbyte[] },
     native! { store_unsubscribe(store: StoreHandle, group: jbyte[], topic: jbyte[]) -> jbyte[] },
+    native! { store_followers(store: StoreHandle) -> jbyte[] },
+    native! { store_delete_follower(store: StoreHandle, name: jbyte[]) -> jbyte[] },
     native! { store_rollback_transaction(store: StoreHandle, half_offset: jlong) },
     native! { store_open_transactions(store: StoreHandle) -> jbyte[] },
     native! { store_remove_expired(store: StoreHandle) -> jbyte[] },
@@ -650,6 +652,32 @@ fn store_unsubscribe<'local>(
     let topic = text(env, &topic)?;
     let store = store.writer()?;
     let result = store.unsubscribe(&group, &topic)?;
+    byte_array(env, |writer| {
+        writer.flag(result);
+    })
+}
+
+fn store_followers<'local>(
+    env: &mut Env<'local>,
+    _class: JClass<'local>,
+    store: StoreHandle,
+) -> Outcome<JByteArray<'local>> {
+    let store = store.get()?;
+    let result = store.followers()?;
+    byte_array(env, |writer| {
+        writer.list(&result, write_follower_info);
+    })
+}
+
+fn store_delete_follower<'local>(
+    env: &mut Env<'local>,
+    _class: JClass<'local>,
+    store: StoreHandle,
+    name: JByteArray<'local>,
+) -> Outcome<JByteArray<'local>> {
+    let name = text(env, &name)?;
+    let store = store.get()?;
+    let result = store.delete_follower(&name)?;
     byte_array(env, |writer| {
         writer.flag(result);
     })

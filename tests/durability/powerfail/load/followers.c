@@ -1,5 +1,5 @@
 // Followers that must miss no message: the tails of the writer, which save their offsets in the
-// marks, and a scan with a name in another process.
+// marks, and in another process a scan with a name, or two tails.
 //
 // Each message names the one before it in its queue. So a follower notices a gap, and also a
 // message that it has got and that a power failure has then replaced.
@@ -7,6 +7,10 @@
 #include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#ifdef WITH_READER_TAILS
+#include <sqlite3.h>
+#endif
 
 #include "load.h"
 
@@ -86,7 +90,7 @@ static void follow_with_tails() {
 #ifdef WITH_NAME
 static const char NAMED[] = "the scan with a name";
 
-void follow_under_name() {
+void follow_as_reader() {
     cairn_store *reader = nullptr;
     MUST(cairn_store_open_reader(cairn_str_from(settings.path), nullptr, &reader, &error));
     cairn_scan_options options = CAIRN_SCAN_OPTIONS_INIT;
@@ -104,6 +108,91 @@ void follow_under_name() {
     cairn_store_free(reader);
 }
 
+static void check_reader_has_all() {
+    check_has_all(NAMED, &marks.named, QUEUES);
+}
+#endif
+
+#ifdef WITH_READER_TAILS
+static const char BOOKMARKED[] = "the tail with a bookmark";
+static const char OF_QUEUE[] = "the reader's tail of the queue";
+
+// The database is on the disk that fails, and has the bookmark with what the follower has had.
+static sqlite3_stmt *prepare(const char *sql) {
+    char path[4096];
+    snprintf(path, sizeof path, "%s.db", settings.path);
+    const char *setup = "PRAGMA synchronous = EXTRA;"
+                        "CREATE TABLE IF NOT EXISTS model (id PRIMARY KEY, bookmark, state)";
+    sqlite3 *database = nullptr;
+    sqlite3_stmt *statement = nullptr;
+    if (sqlite3_open(path, &database) != SQLITE_OK ||
+        sqlite3_exec(database, setup, nullptr, nullptr, nullptr) != SQLITE_OK ||
+        sqlite3_prepare_v2(database, sql, -1, &statement, nullptr) != SQLITE_OK) {
+        FAULT("SQLite fails: %s", sqlite3_errmsg(database));
+    }
+    return statement;
+}
+
+static void finish(sqlite3_stmt *statement) {
+    sqlite3 *database = sqlite3_db_handle(statement);
+    if (sqlite3_finalize(statement) != SQLITE_OK) FAULT("SQLite: %s", sqlite3_errmsg(database));
+    sqlite3_close(database);
+}
+
+static struct follower load_model(cairn_bookmark *bookmark) {
+    struct follower follower = {};
+    sqlite3_stmt *select = prepare("SELECT bookmark, state FROM model");
+    if (sqlite3_step(select) == SQLITE_ROW) {
+        snprintf(bookmark->text, sizeof bookmark->text, "%s", sqlite3_column_text(select, 0));
+        memcpy(&follower, sqlite3_column_blob(select, 1), sizeof follower);
+    }
+    finish(select);
+    return follower;
+}
+
+static void follow_bookmark(cairn_store *reader) {
+    cairn_bookmark bookmark = {};
+    struct follower follower = load_model(&bookmark);
+    cairn_cursor *cursor = nullptr;
+    cairn_str text = cairn_str_from(bookmark.text);
+    MUST(cairn_cursor_open_bookmark(reader, TOPIC, text, nullptr, &cursor, &error));
+    follower = read_all(BOOKMARKED, cursor, follower, false);
+    MUST(cairn_cursor_bookmark(cursor, &bookmark, &error));
+    cairn_cursor_free(cursor);
+    sqlite3_stmt *insert = prepare("REPLACE INTO model VALUES (1, ?, ?)");
+    sqlite3_bind_text(insert, 1, bookmark.text, -1, SQLITE_STATIC);
+    sqlite3_bind_blob(insert, 2, &follower, sizeof follower, SQLITE_STATIC);
+    sqlite3_step(insert);
+    finish(insert);
+}
+
+static void follow_queue(cairn_store *reader) {
+    cairn_cursor *cursor = nullptr;
+    int64_t offset = marks.queue_tail.offset;
+    MUST(cairn_cursor_open_queue(reader, TOPIC, 0, offset, nullptr, &cursor, &error));
+    MARK(queue_tail, read_all(OF_QUEUE, cursor, marks.queue_tail, false));
+    cairn_cursor_free(cursor);
+}
+
+void follow_as_reader() {
+    cairn_store *reader = nullptr;
+    MUST(cairn_store_open_reader(cairn_str_from(settings.path), nullptr, &reader, &error));
+    // The first tail syncs all that the second one gets, so each must be the first at times.
+    bool is_queue_first = marks.queue_tail.offset % 2 == 0;
+    if (is_queue_first) follow_queue(reader);
+    follow_bookmark(reader);
+    if (!is_queue_first) follow_queue(reader);
+    cairn_store_free(reader);
+}
+
+static void check_reader_has_all() {
+    struct follower follower = load_model(&(cairn_bookmark){});
+    check_has_all(BOOKMARKED, &follower, QUEUES);
+    check_has_all(OF_QUEUE, &marks.queue_tail, 1);
+}
+#endif
+
+#ifdef WITH_READER
 static void follow_in_reader() {
     char *words[] = {"load", (char *)settings.path, "", (char *)settings.marks_path, "follow",
                      nullptr};
@@ -121,16 +210,16 @@ void follow_some() {
 #ifdef WITH_TAILS
     follow_with_tails();
 #endif
-#ifdef WITH_NAME
+#ifdef WITH_READER
     follow_in_reader();
 #endif
 }
 
 void follow_all() {
     follow_some();
-#ifdef WITH_NAME
+#ifdef WITH_READER
     MUST(cairn_store_flush(store, &error));
     follow_in_reader();
-    check_has_all(NAMED, &marks.named, QUEUES);
+    check_reader_has_all();
 #endif
 }

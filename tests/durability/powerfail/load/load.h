@@ -164,14 +164,14 @@ void consume_all();
 // Takes messages, and leaves them unacknowledged.
 void consume_without_acknowledging();
 
-// --- followers.c: they do nothing without WITH_TAILS or WITH_NAME ---
+// --- followers.c: they do nothing without WITH_TAILS or WITH_READER ---
 
 // Lets each follower read what it can get now. No writer may append meanwhile.
 void follow_some();
 // The same, and checks that each one has had all messages.
 void follow_all();
 // What the process of the reader does.
-void follow_under_name();
+void follow_as_reader();
 
 // --- writeback.c ---
 

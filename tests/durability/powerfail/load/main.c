@@ -3,7 +3,7 @@
 //     load STORE OPTIONS MARKS check                appends one message to each queue, and closes
 //     load STORE OPTIONS MARKS write SEED           takes random steps, and closes or kills itself
 //     load STORE OPTIONS MARKS without-flush SEED   does the same, but confirms without a flush
-//     load STORE OPTIONS MARKS follow               with WITH_NAME: only reads, under a name
+//     load STORE OPTIONS MARKS follow               with WITH_READER: only reads
 //
 // `check` prints "repaired" if recovery has cut the end of the log. A fault is printed, and ends
 // the program. With ONLY_LOG, it uses no queues, keys or groups, and so runs with the small
@@ -77,9 +77,9 @@ int main(int argc, char **argv) {
     settings.omits_flush = strcmp(argv[4], "without-flush") == 0;
 
     open_marks();
-#ifdef WITH_NAME
+#ifdef WITH_READER
     if (only_follows) {
-        follow_under_name();
+        follow_as_reader();
         return 0;
     }
 #endif

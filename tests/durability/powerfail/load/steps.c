@@ -163,7 +163,7 @@ void take_steps() {
 #ifndef ONLY_LOG
         consume_some(&first->random);
 #endif
-#if defined(WITH_TAILS) || defined(WITH_NAME)
+#if defined(WITH_TAILS) || defined(WITH_READER)
         // These messages are not flushed.
         import(draw(1, 100000));
         follow_some();

@@ -16,9 +16,16 @@ pub(crate) struct Query {
     /// It has one of these. `None` if it needs no tag.
     pub(crate) tags: Option<Vec<Key>>,
     pub(crate) store_times: RangeInclusive<i64>,
+    /// A record with a later store time than this one can be earlier than that says.
+    pub(crate) now_ms: i64,
 }
 
 impl Query {
+    /// Wants each record with one of these store times.
+    pub(crate) fn stored(store_times: RangeInclusive<i64>) -> Self {
+        Self { topic: None, tags: None, store_times, now_ms: i64::MAX }
+    }
+
     pub(crate) fn is_everything(&self) -> bool {
         self.topic.is_none() && self.tags.is_none() && self.store_times == (i64::MIN..=i64::MAX)
     }
@@ -27,7 +34,7 @@ impl Query {
         let has_one = |tags: &Vec<Key>| tags.iter().any(|tag| filter.has_tag(self.topic, *tag));
         self.topic.is_none_or(|topic| filter.has_topic(topic))
             && newest_ms >= self.store_times.start()
-            && oldest_ms <= self.store_times.end()
+            && (oldest_ms <= self.store_times.end() || *newest_ms > self.now_ms)
             && self.tags.as_ref().is_none_or(has_one)
     }
 }
@@ -77,10 +84,9 @@ pub struct TimeSplit {
 impl BlockIndex<'_> {
     /// Divides a range of the log at a store time, as far as the index can. It looks at each file.
     pub fn split_at_time(self, range: Range<u64>, time_ms: i64) -> TimeSplit {
-        let stored = |store_times| Query { topic: None, tags: None, store_times };
         let mut rest = range.clone();
         while !rest.is_empty() {
-            let part = self.first_in(&stored(time_ms..=i64::MAX), rest.clone());
+            let part = self.first_in(&Query::stored(time_ms..=i64::MAX), rest.clone());
             rest.start = part.start;
             if !part.is_empty() {
                 break;
@@ -90,7 +96,8 @@ impl BlockIndex<'_> {
         let end = self.log.find(range.end).map_or(range.end, known_end).clamp(rest.start, rest.end);
         rest.end = end;
         while !rest.is_empty() {
-            let part = self.last_in(&stored(i64::MIN..=time_ms.saturating_sub(1)), rest.clone());
+            let part =
+                self.last_in(&Query::stored(i64::MIN..=time_ms.saturating_sub(1)), rest.clone());
             rest.end = part.end;
             if !part.is_empty() {
                 break;

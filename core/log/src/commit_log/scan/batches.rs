@@ -188,7 +188,7 @@ impl Scan {
                 #[inline(always)]
                 |pin: &Pin, layout| {
                     let message = BorrowedMessage::new(pin, layout);
-                    if hidden.may_have(layout) && hidden.has(&message.record())
+                    if hidden.may_have(pin.bytes(), layout) && hidden.has(&message.record())
                         || wanted.as_ref().is_some_and(|Wanted(wants)| !wants(&message.record()))
                     {
                         return (Outcome::Unwanted, layout.size as usize);

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use super::Scan;
+use super::{Positions, Scan};
+use crate::commit_log::source::check_was_read;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::opaque::opaque_debug;
 use crate::types::offset::PhysicalOffset;
@@ -11,7 +12,7 @@ use crate::types::status::Status;
 /// The name of a scan. It is held until this is dropped, or its store is closed.
 pub(crate) trait SavePosition: Send + Sync {
     /// Makes an offset of the scan durable as the position of the name.
-    fn commit(&self, offset: PhysicalOffset) -> Result<()>;
+    fn commit(&self, positions: &Positions, offset: PhysicalOffset) -> Result<()>;
 
     /// Lets another scan have the name. Later commits fail.
     fn release(&self);
@@ -37,17 +38,16 @@ impl Scan {
     /// Like [`Self::commit`], for an earlier offset of the scan. It never moves the name back.
     #[doc(hidden)]
     pub fn commit_at(&self, offset: PhysicalOffset) -> Result<()> {
-        let name = Self::name_of(Some(self))?;
-        if offset > self.offset() {
-            let error = Error::new(Status::OffsetOutOfRange, "the scan has not read so far");
-            return Err(error.expected(format!("at most {}", self.offset()), offset));
-        }
-        name.commit(offset)
+        let (name, positions) = Self::name_of(Some(self))?;
+        check_was_read(offset, self.offset())?;
+        name.commit(positions, offset)
     }
 
     /// Fails unless there is a scan, and it has a name.
-    pub(crate) fn name_of(scan: Option<&Self>) -> Result<Arc<dyn SavePosition>> {
-        scan.and_then(|scan| scan.name.clone()).ok_or_else(|| {
+    pub(crate) fn name_of(
+        scan: Option<&Self>,
+    ) -> Result<(&Arc<dyn SavePosition>, &Arc<Positions>)> {
+        scan.and_then(|scan| Some((scan.name.as_ref()?, scan.positions()))).ok_or_else(|| {
             Error::new(Status::InvalidArgument, "only a scan with a name can commit")
                 .advise("open it with the option name")
         })

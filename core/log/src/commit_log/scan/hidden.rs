@@ -1,7 +1,8 @@
 //! The records of the log that are no messages for a program.
 //!
-//! - Records that no queue lists, and those of [internal topics](is_internal_topic). A delayed or
+//! - Records that no queue lists, and those of [internal topics](is_hidden_topic). A delayed or
 //!   committed message is appended again to its own topic, and a scan returns that record.
+//! - Retries and dead letters, which are copies of a message for one group.
 //! - The messages of [deleted topics](DeletedTopics).
 
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use crate::files::codec::record::{RecordLayout, sys_flag};
 use crate::files::config::deleted::{DeletedTopics, length_bit};
 use crate::runtime::error::Result;
 use crate::runtime::opaque::opaque_debug;
-use crate::types::names::{LEAST_INTERNAL_TOPIC_BYTES, is_internal_topic};
+use crate::types::names::{FAILED_TOPIC_INITIAL, LEAST_INTERNAL_TOPIC_BYTES, is_hidden_topic};
 
 /// The system flag that the transaction types "prepared" and "rollback" have, and no other.
 const UNQUEUED: i32 = sys_flag::TRANSACTION_ROLLBACK & !sys_flag::TRANSACTION_COMMIT;
@@ -44,7 +45,8 @@ impl std::fmt::Debug for MayPassDeleted {
 /// The records that a scan passes over, whatever else it selects. By default there are none.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Hidden {
-    /// A hidden record has one of these system flags, or a topic with one of these lengths.
+    /// A hidden record has one of these system flags, a topic with one of these lengths, or that of
+    /// a group.
     flags: i32,
     length_bits: u64,
     has_internal: bool,
@@ -62,16 +64,17 @@ impl Hidden {
         Self { flags: UNQUEUED, length_bits: of_deleted | of_internal, has_internal, deleted }
     }
 
-    /// False for most records that are not hidden. It reads no byte of the record.
+    /// False for most records that are not hidden. It reads one byte of the record.
     #[inline(always)]
-    pub(super) fn may_have(&self, layout: RecordLayout) -> bool {
+    pub(super) fn may_have(&self, record: &[u8], layout: RecordLayout) -> bool {
         layout.sys_flag & self.flags != 0
             || self.length_bits & length_bit(layout.topic_bytes.into()) != 0
+            || record.get(layout.topic_start as usize) == Some(&FAILED_TOPIC_INITIAL)
     }
 
     #[inline(never)]
     pub(super) fn has(&self, record: &RecordView<'_>) -> bool {
-        self.has_internal && (!record.is_queued() || is_internal_topic(record.topic_bytes()))
+        self.has_internal && (!record.is_queued() || is_hidden_topic(record.topic_bytes()))
             || self.deleted.as_ref().is_some_and(|deleted| deleted.has_record(record))
     }
 }

@@ -1,8 +1,8 @@
 //! The iterator over the log. It reads forwards here, and backwards in `reverse.rs`. `skipping.rs`
 //! passes damage, `jumps.rs` passes what an index leaves out, `unpacking.rs` takes packs apart, and
 //! `batches.rs` and `stretches.rs` give many messages at once to the bindings. `hidden.rs` says
-//! which records are no messages. `end.rs` waits and asks for syncs, and `commit.rs` saves the
-//! position under a name.
+//! which records are no messages. `end.rs` waits and asks for syncs, `positions.rs` makes
+//! bookmarks, and `commit.rs` saves the position under a name.
 //!
 //! The position of its cursor is a *border*: an offset at which a record begins or ends, or a file.
 //! The offset of the scan can also be that of a message inside a pack.
@@ -13,14 +13,15 @@ mod end;
 mod hidden;
 mod jumps;
 mod locator;
+mod positions;
 mod reverse;
 mod skipping;
 mod stretches;
 mod unpacking;
 
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 pub(crate) use self::commit::SavePosition;
@@ -31,6 +32,7 @@ use self::hidden::{Hidden, MayPassDeleted};
 use self::jumps::Jumps;
 pub use self::locator::{Direction, Locator};
 pub(crate) use self::locator::{Either, LEAST_CREDIT_BYTES};
+pub(crate) use self::positions::Positions;
 use self::reverse::Reverse;
 pub(crate) use self::reverse::open_reverse;
 use self::unpacking::{InPack, Unpacking};
@@ -148,6 +150,7 @@ pub struct Scan {
     /// Why it has skipped, if its caller reports that. `None` if the scan logs it.
     damage: Option<Vec<Error>>,
     name: Option<Arc<dyn SavePosition>>,
+    positions: OnceLock<Arc<Positions>>,
 }
 
 /// Fails if `offset` is before the beginning of the log or after its readable end. The end itself
@@ -224,6 +227,7 @@ impl Scan {
             skipped: Vec::new(),
             damage: None,
             name: None,
+            positions: OnceLock::new(),
         }
     }
 
@@ -271,7 +275,7 @@ impl Scan {
 
     #[inline]
     fn is_wanted(&self, pin: &Pin, layout: RecordLayout) -> bool {
-        !(self.hidden.may_have(layout) && self.hidden.has(&view(pin, layout)))
+        !(self.hidden.may_have(pin.bytes(), layout) && self.hidden.has(&view(pin, layout)))
             && self.wanted.as_ref().is_none_or(|Wanted(is_wanted)| is_wanted(&view(pin, layout)))
     }
 
@@ -360,7 +364,7 @@ impl Scan {
     /// The next message of a plain scan.
     fn next_of_all(&mut self) -> Option<Result<MessageView>> {
         match self.step_pinned() {
-            Some(Ok((pin, layout))) if self.hidden.may_have(layout) => self
+            Some(Ok((pin, layout))) if self.hidden.may_have(pin.bytes(), layout) => self
                 .unless_hidden(MessageView::new(pin, layout))
                 .or_else(|| self.next_without_wait()),
             Some(Ok((pin, layout))) => Some(Ok(MessageView::new(pin, layout))),

@@ -73,7 +73,8 @@ impl Scan {
             }
             pin.fetch_ahead_of(size_bytes, size);
             if self.unpacking.may_take(may_be_packed(rest, layout))
-                || self.hidden.may_have(layout) && self.hidden.has(&RecordView::new(rest, layout))
+                || self.hidden.may_have(rest, layout)
+                    && self.hidden.has(&RecordView::new(rest, layout))
                 || verifies && !has_right_crc(rest, layout)
             {
                 break true;

@@ -9,6 +9,7 @@ mod minutes;
 pub mod prometheus;
 mod recorder;
 mod remote_readers;
+pub(crate) mod sync_requests;
 
 pub use dispatched::Dispatched;
 pub use histogram::Histogram;
@@ -63,6 +64,8 @@ pub struct Metrics {
     /// The damaged bytes that the scans of this store or reader have skipped. Those of other
     /// processes do not count.
     pub skipped_bytes: u64,
+    /// The name of each follower, and the size of the log after its position, in bytes.
+    pub follower_lag_bytes: Vec<(String, u64)>,
 }
 
 impl Metrics {
@@ -90,6 +93,7 @@ impl Metrics {
             refused: number(self.refused, earlier.refused),
             fenced: self.fenced,
             skipped_bytes: number(self.skipped_bytes, earlier.skipped_bytes),
+            follower_lag_bytes: self.follower_lag_bytes.clone(),
         }
     }
 }

@@ -36,6 +36,11 @@ impl Metrics {
         text.counter("skipped_bytes", "Damaged bytes that scans have skipped", self.skipped_bytes);
         text.begin("cairnlog_fenced", "1 if the store refuses writes after a failure", "gauge");
         text.value("cairnlog_fenced", "", u8::from(self.fenced.is_some()));
+        let name = "cairnlog_follower_lag_bytes";
+        text.begin(name, "Bytes of the log after the position of a follower", "gauge");
+        for (follower, lag_bytes) in &self.follower_lag_bytes {
+            text.value(name, &format!(",follower=\"{follower}\""), lag_bytes);
+        }
         text.text
     }
 }

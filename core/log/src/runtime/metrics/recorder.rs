@@ -16,7 +16,7 @@ use crate::types::status::Status;
 
 /// The name of the file in the store's directory. RocketMQ does not know it, and nothing is lost
 /// without it.
-const METRICS_FILE: &str = "metrics";
+pub(super) const METRICS_FILE: &str = "metrics";
 const FILE_BYTES: u64 = 2 * PAGE_BYTES;
 const WORDS: usize = FILE_BYTES as usize / 8;
 /// The first word of the file. Its bytes are in the order of the machine, as all words are.
@@ -314,6 +314,11 @@ impl RemoteWriter {
         }
     }
 
+    /// The status of the failure after which the writer refuses writes.
+    pub(crate) fn fenced(&self) -> Option<Status> {
+        cause_of_fence(self.word(at::FENCED))
+    }
+
     /// Zero if the file has other content than metrics.
     fn word(&self, at: usize) -> u64 {
         let is_metrics = load_shared(&self.0, at::MAGIC) == Some(MAGIC);
@@ -372,6 +377,10 @@ fn read_words(disk: &dyn Disk, store_path: &Path) -> Result<Option<impl Fn(usize
     Ok((word(at::MAGIC) == MAGIC).then_some(word))
 }
 
+fn cause_of_fence(word: u64) -> Option<Status> {
+    Status::from_code(word as i32).filter(|cause| cause.code() != 0)
+}
+
 fn metrics(word: impl Fn(usize) -> u64) -> Metrics {
     let histogram = |what: Measured| Histogram {
         max: word(what.at()),
@@ -387,7 +396,8 @@ fn metrics(word: impl Fn(usize) -> u64) -> Metrics {
         messages: word(at::MESSAGES),
         bytes: word(at::BYTES),
         refused: word(at::REFUSED),
-        fenced: Status::from_code(word(at::FENCED) as i32).filter(|cause| cause.code() != 0),
+        fenced: cause_of_fence(word(at::FENCED)),
         skipped_bytes: 0,
+        follower_lag_bytes: Vec::new(),
     }
 }

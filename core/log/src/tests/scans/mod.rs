@@ -1,6 +1,8 @@
 //! The options of a scan. `model.rs` compares all their combinations with a list of messages.
 
+mod asked_sync;
 mod batches;
+mod bookmarks;
 mod durable;
 mod jumps;
 mod model;

@@ -245,7 +245,7 @@ impl World {
         }
     }
 
-    /// The store time of a message.
+    /// The store time of a message. `times.rs` has those that are in the future.
     fn time(&mut self) -> i64 {
         let index = self.below(self.list.len());
         self.list[index].stored_ms
@@ -443,6 +443,7 @@ proptest! {
             }
             let unsynced = world.below(4);
             world.append(unsynced);
+            world.scene.clock.advance_wall_and_steady(200);
             eventually("the reader has all files", || {
                 reader.max_offset() == world.log.max_offset()
                     && reader.min_offset() == world.log.min_offset()

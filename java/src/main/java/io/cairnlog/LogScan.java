@@ -15,8 +15,8 @@ import java.util.stream.Stream;
  * messages. {@link #next(Duration)} waits for new messages instead. Messages that you have read
  * stay valid.
  *
- * <p>A delayed message appears when it is due, and that of a transaction at its commit. The store's
- * own records appear only if you name their topic.
+ * <p>A delayed message appears when it is due, and that of a transaction at its commit. Retries,
+ * dead letters and the store's own records appear only if you name their topic.
  */
 public final class LogScan implements Iterator<MessageView>, Iterable<MessageView>, AutoCloseable {
   private final RecordSource source;
@@ -28,12 +28,24 @@ public final class LogScan implements Iterator<MessageView>, Iterable<MessageVie
   }
 
   /**
-   * Returns the physical offset at which to resume after a restart: that of the next message, or
-   * the end of the log if there is none yet. A new scan with the same options that begins there
-   * returns the rest, also in reverse.
+   * Returns the physical offset of the next message, or the end of the log if there is none yet. A
+   * new scan with the same options that begins there returns the rest, also in reverse.
    */
   public long offset() {
     return ahead.offset();
+  }
+
+  /**
+   * Returns the position after the messages that the scan has returned or filtered out, as a short
+   * ASCII text that you can save anywhere. A scan that {@linkplain ScanOptions#bookmark begins
+   * there} fails if the log before it is no longer the same, as after a restore or a power failure.
+   * With {@link ScanOptions#untilTime}, it is before the first later message.
+   *
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the scan is a reverse one
+   * @throws StoreClosedException if the scan or its store is closed
+   */
+  public String bookmark() {
+    return source.bookmark(offset());
   }
 
   /**

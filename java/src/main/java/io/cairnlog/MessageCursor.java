@@ -96,6 +96,11 @@ public final class MessageCursor implements AutoCloseable {
     return source.offset();
   }
 
+  /** Like {@link LogScan#bookmark()}. It covers the present message. That of a queue has none. */
+  public String bookmark() {
+    return source.bookmark(offset());
+  }
+
   /** Like {@link LogScan#commit()}. It covers the present message. */
   public void commit() {
     source.commit(offset());

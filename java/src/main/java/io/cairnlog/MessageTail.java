@@ -38,12 +38,22 @@ public final class MessageTail extends NativeHandle
   }
 
   /**
-   * Returns the offset at which to resume after a restart: the one after the last message that was
-   * returned. It is a queue offset after {@link ReadableStore#tail}, and a physical offset after
-   * {@link ReadableStore#follow(String)}.
+   * Returns the offset after the last message that was returned. It is a queue offset after {@link
+   * ReadableStore#tail}, and a physical offset after {@link ReadableStore#follow(String)}.
    */
   public long offset() {
     return ahead.offset();
+  }
+
+  /**
+   * Returns the same position as a short ASCII text, which you can save with your results. {@link
+   * ReadableStore#follow(String, String, Filter)} resumes there after a restart.
+   *
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} for the tail of a queue
+   * @throws StoreClosedException if the tail or its store is closed
+   */
+  public String bookmark() {
+    return source.bookmark(offset());
   }
 
   /** Returns this object at its present position, for use in a {@code for} loop. */

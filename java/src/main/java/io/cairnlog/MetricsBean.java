@@ -1,6 +1,7 @@
 package io.cairnlog;
 
 import java.lang.management.ManagementFactory;
+import java.util.Map;
 import java.util.function.Function;
 import javax.management.JMException;
 import javax.management.ObjectName;
@@ -60,6 +61,12 @@ final class MetricsBean implements StoreMetricsMXBean {
   @Override
   public long getSkippedBytes() {
     return number(StoreMetrics::skippedBytes);
+  }
+
+  @Override
+  public Map<String, Long> getFollowerLagBytes() {
+    StoreMetrics metrics = store.metrics();
+    return metrics == null ? Map.of() : metrics.followerLagBytes();
   }
 
   @Override

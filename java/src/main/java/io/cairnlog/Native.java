@@ -126,6 +126,8 @@ final class Native {
 
   static native long storeScanStart(long store, byte[] request);
 
+  static native byte[] storeScanBookmark(long store, byte[] request, long from, long offset);
+
   static native void storeScanCommit(long store, byte[] request, long offset);
 
   static native void storeScanRelease(long store, byte[] request);
@@ -163,6 +165,10 @@ final class Native {
       long scratch,
       int capacity,
       boolean takesLarge);
+
+  static native long tailOffset(long tail);
+
+  static native byte[] tailBookmark(long tail, long offset);
 
   static native void tailRelease(long tail);
 
@@ -391,6 +397,10 @@ final class Native {
   static native byte[] storeDeleteDeadLetter(long store, byte[] group, byte[] id);
 
   static native byte[] storeGroups(long store);
+
+  static native byte[] storeFollowers(long store);
+
+  static native byte[] storeDeleteFollower(long store, byte[] name);
 
   static native byte[] storeGroupProgress(long store, byte[] group);
 

@@ -195,15 +195,28 @@ public abstract class ReadableStore extends NativeHandle {
    * messages that it has not returned are gone. Without queues, each removed message counts as one
    * of these.
    *
-   * @param physicalOffset where to begin: {@link MessageTail#offset} of an earlier iterator, {@link
-   *     #maxOffset()} for new messages only, or 0 for the oldest message
+   * @param physicalOffset where to begin, such as {@link #maxOffset()} for new messages only, or 0
+   *     for the oldest message
    * @return the iterator, for one thread, which must close it
    * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} if the offset is negative or after
    *     the end of the log, or if it is not 0 and messages of the tail after it are gone;
    *     another status if the name of the topic is not allowed
    */
   public final MessageTail follow(String topic, long physicalOffset, Filter filter) {
-    return openTail(topic, Message.ANY_QUEUE, physicalOffset, filter);
+    return openTail(topic, Message.ANY_QUEUE, physicalOffset, null, filter);
+  }
+
+  /**
+   * Like {@link #follow(String, long, Filter)}, from a bookmark on.
+   *
+   * @param bookmark {@link MessageTail#bookmark} of an earlier iterator, or null for the oldest
+   *     message
+   * @throws CorruptionException if the log before the bookmark is no longer the same, as after a
+   *     restore
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the text is no bookmark
+   */
+  public final MessageTail follow(String topic, @Nullable String bookmark, Filter filter) {
+    return openTail(topic, Message.ANY_QUEUE, 0, bookmark, filter);
   }
 
   /**
@@ -227,9 +240,9 @@ public abstract class ReadableStore extends NativeHandle {
   /**
    * Returns an iterator over the messages of a queue, from a queue offset on.
    *
-   * <p>Unless the store is a reader or a cluster, the tail returns only durable messages. It asks
-   * for their sync and waits for it, also with a limit of zero. {@link
-   * StoreOptions.Builder#readUncommitted} turns that off.
+   * <p>Except on a cluster or in the store of a broker, the tail returns only durable messages. It
+   * asks for their sync and waits for it, also with a limit of zero: in a reader, for at most 3
+   * seconds. {@link StoreOptions.Builder#readUncommitted} turns that off.
    *
    * @param queueId the queue of the topic, which need not exist yet
    * @param offset the queue offset of the first message; 0 for the oldest one
@@ -240,7 +253,7 @@ public abstract class ReadableStore extends NativeHandle {
    *     if the name of the topic or the number of the queue is not allowed
    */
   public final MessageTail tail(String topic, int queueId, long offset, Filter filter) {
-    return openTail(topic, queueId, offset, filter);
+    return openTail(topic, queueId, offset, null, filter);
   }
 
   /** Like {@link #scan()}, but allocates nothing for a message. */
@@ -263,18 +276,26 @@ public abstract class ReadableStore extends NativeHandle {
     return follow(topic, physicalOffset, filter).toCursor();
   }
 
+  /** Like {@link #follow(String, String, Filter)}, but allocates nothing for a message. */
+  public final MessageCursor cursor(String topic, @Nullable String bookmark, Filter filter) {
+    return follow(topic, bookmark, filter).toCursor();
+  }
+
   /** Like {@link #tail}, but allocates nothing for a message. */
   public final MessageCursor cursor(String topic, int queueId, long offset, Filter filter) {
     return tail(topic, queueId, offset, filter).toCursor();
   }
 
-  private MessageTail openTail(String topic, int queueId, long offset, Filter filter) {
+  private MessageTail openTail(
+      String topic, int queueId, long offset, @Nullable String bookmark, Filter filter) {
     Wire.Writer request = new Wire.Writer().putText(topic).putInt(queueId).putLong(offset);
-    filter.write(request);
+    filter.write(request.putOptionalText(bookmark));
     return callBriefly(
-        store ->
-            new MessageTail(
-                Native.tailOpen(store, request.toBytes()), this, topic, queueId, offset));
+        store -> {
+          long tail = Native.tailOpen(store, request.toBytes());
+          long from = queueId == Message.ANY_QUEUE ? Native.tailOffset(tail) : offset;
+          return new MessageTail(tail, this, topic, queueId, from);
+        });
   }
 
   /**
@@ -704,6 +725,28 @@ public abstract class ReadableStore extends NativeHandle {
     byte[] groupBytes = Wire.utf8(group);
     byte[] result = call(handle -> Native.storeWorkers(handle, groupBytes));
     return Wire.readList(Wire.reader(result), WorkerInfo::new);
+  }
+
+  /**
+   * Lists the names under which programs scan the log, sorted by name, each with its selection,
+   * position and lag.
+   */
+  public final List<FollowerInfo> followers() {
+    byte[] result = call(Native::storeFollowers);
+    return Wire.readList(Wire.reader(result), FollowerInfo::new);
+  }
+
+  /**
+   * Deletes a name, so that it no longer keeps log files.
+   *
+   * @param name the name of a scan
+   * @return whether there was such a name
+   * @throws CairnException {@link Status#STORE_LOCKED} if a scan holds the name
+   */
+  public final boolean deleteFollower(String name) {
+    byte[] nameBytes = Wire.utf8(name);
+    byte[] result = call(handle -> Native.storeDeleteFollower(handle, nameBytes));
+    return Wire.readFlag(Wire.reader(result));
   }
 
   // `make generated` writes up to here.

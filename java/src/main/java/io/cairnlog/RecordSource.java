@@ -181,6 +181,15 @@ final class RecordSource {
     scan.commit(offset);
   }
 
+  /** Returns the bookmark of an offset that it has reached. */
+  String bookmark(long offset) {
+    if (scan != null) {
+      return scan.bookmark(offset, nextOffset);
+    }
+    byte[] text = store.callBriefly(opened -> tail.callHere(it -> Native.tailBookmark(it, offset)));
+    return Wire.readText(Wire.reader(text));
+  }
+
   /** Releases the name of a scan, and ends the waits of virtual threads. */
   void close() {
     if (scan != null) {

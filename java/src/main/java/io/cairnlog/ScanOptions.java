@@ -23,7 +23,9 @@ public final class ScanOptions {
 
   private static final class Values {
     long fromOffset = NONE;
+    long initialOffset = NONE;
     long until = NONE;
+    @Nullable String bookmark;
     @Nullable String topic;
     @Nullable Filter filter;
     @Nullable String key;
@@ -38,7 +40,9 @@ public final class ScanOptions {
     Values copy() {
       Values copy = new Values();
       copy.fromOffset = fromOffset;
+      copy.initialOffset = initialOffset;
       copy.until = until;
+      copy.bookmark = bookmark;
       copy.topic = topic;
       copy.filter = filter;
       copy.key = key;
@@ -77,6 +81,28 @@ public final class ScanOptions {
    */
   public ScanOptions fromOffset(long offset) {
     return with(changed -> changed.fromOffset = checked(offset));
+  }
+
+  /**
+   * Sets the {@link LogScan#bookmark()} at which the scan begins. The scan throws a {@link
+   * CorruptionException} if the log before it is no longer the same. It cannot be a reverse one, or
+   * have another {@link #fromOffset} than 0.
+   *
+   * @param saved the bookmark, or null for none
+   */
+  public ScanOptions bookmark(@Nullable String saved) {
+    return with(changed -> changed.bookmark = saved);
+  }
+
+  /**
+   * Sets the physical offset at which a new {@link #name} begins, such as {@link
+   * ReadableStore#maxOffset()}. It does not move a name that has a position. Without a name, it
+   * counts if the scan has neither a bookmark nor a {@link #fromOffset}.
+   *
+   * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} if the offset is negative
+   */
+  public ScanOptions initialOffset(long offset) {
+    return with(changed -> changed.initialOffset = checked(offset));
   }
 
   /**
@@ -169,8 +195,11 @@ public final class ScanOptions {
    * has 1 to 127 letters, digits, {@code %}, {@code -}, {@code _} and {@code |}.
    *
    * <p>The scan begins at the saved position, and with a new name at the oldest message. A {@link
-   * #fromOffset} replaces the position at once. The scan returns only durable messages, and cannot
-   * be a reverse one. It holds the name until you close it or its store.
+   * #fromOffset} or a {@link #bookmark} replaces the position at once. Without one, the scan fails
+   * with {@link Status#INVALID_ARGUMENT} if the name has had another topic, key or filter.
+   *
+   * <p>The scan returns only durable messages, and cannot be a reverse one. It holds the name until
+   * you close it or its store.
    */
   public ScanOptions name(String follower) {
     Objects.requireNonNull(follower, "name");
@@ -204,6 +233,7 @@ public final class ScanOptions {
   /** The options in the format that scans.rs reads. */
   byte[] toBytes() {
     Wire.Writer writer = new Wire.Writer().putLong(values.fromOffset).putLong(values.until);
+    writer.putLong(values.initialOffset).putOptionalText(values.bookmark);
     writer.putOptionalText(values.topic).putOptionalText(values.key).putOptionalText(values.name);
     putTime(writer, values.fromTime);
     putTime(writer, values.untilTime);
@@ -228,7 +258,8 @@ public final class ScanOptions {
   public String toString() {
     return String.format(
         "ScanOptions[fromOffset=%s, until=%s, topic=%s, filter=%s, key=%s, fromTime=%s,"
-            + " untilTime=%s, reverse=%s, durable=%s, onDamage=%s, unpack=%s, name=%s]",
+            + " untilTime=%s, reverse=%s, durable=%s, onDamage=%s, unpack=%s, name=%s,"
+            + " bookmark=%s, initialOffset=%s]",
         values.fromOffset == NONE ? null : values.fromOffset,
         values.until == NONE ? null : values.until,
         values.topic,
@@ -240,6 +271,8 @@ public final class ScanOptions {
         values.durable,
         values.onDamage,
         values.unpack,
-        values.name);
+        values.name,
+        values.bookmark,
+        values.initialOffset == NONE ? null : values.initialOffset);
   }
 }

@@ -37,6 +37,14 @@ final class ScanReads {
     store.run(opened -> Native.storeScanCommit(opened, request, offset));
   }
 
+  /** Returns the bookmark of an offset of a scan that has read up to {@code readTo}. */
+  String bookmark(long offset, long readTo) {
+    checkOpen();
+    byte[] text =
+        store.callBriefly(opened -> Native.storeScanBookmark(opened, request, readTo, offset));
+    return Wire.readText(Wire.reader(text));
+  }
+
   void checkOpen() {
     if (isClosed.get()) {
       throw NativeHandle.closed("scan");

@@ -1,6 +1,7 @@
 package io.cairnlog;
 
 import java.nio.ByteBuffer;
+import java.util.Map;
 
 /** The metrics of a store since it was opened. Times are in nanoseconds. */
 public final class StoreMetrics {
@@ -9,6 +10,7 @@ public final class StoreMetrics {
   private final long refused;
   private final long skippedBytes;
   private final boolean fenced;
+  private final Map<String, Long> followerLagBytes;
   private final Histogram append;
   private final Histogram lockWait;
   private final Histogram sync;
@@ -24,6 +26,7 @@ public final class StoreMetrics {
     refused = from.getLong();
     skippedBytes = from.getLong();
     fenced = Wire.readFlag(from);
+    followerLagBytes = Wire.readMap(from, ByteBuffer::getLong);
     append = new Histogram(from);
     lockWait = new Histogram(from);
     sync = new Histogram(from);
@@ -54,6 +57,11 @@ public final class StoreMetrics {
    */
   public long skippedBytes() {
     return skippedBytes;
+  }
+
+  /** Returns the size of the log after the position of each follower, in bytes, by its name. */
+  public Map<String, Long> followerLagBytes() {
+    return followerLagBytes;
   }
 
   /** Returns whether the store refuses writes after a {@link CairnStore#failure failure}. */

@@ -1,5 +1,7 @@
 package io.cairnlog;
 
+import java.util.Map;
+
 /** The metrics of a store in JMX, from {@link ReadableStore#registerMetrics}. */
 public interface StoreMetricsMXBean {
   /** Returns {@link StoreMetrics#messages()}. */
@@ -14,6 +16,11 @@ public interface StoreMetricsMXBean {
   /** Returns {@link StoreMetrics#skippedBytes()}. */
   default long getSkippedBytes() {
     return 0;
+  }
+
+  /** Returns {@link StoreMetrics#followerLagBytes()}. */
+  default Map<String, Long> getFollowerLagBytes() {
+    return Map.of();
   }
 
   /** Returns {@link StoreMetrics#fenced()}. */
