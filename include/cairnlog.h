@@ -1257,9 +1257,9 @@ typedef struct cairn_scan_options {
     // saves. It has 1 to 127 letters, digits, `%`, `-`, `_` and `|`. Empty for none.
     //
     // The cursor begins at the saved position, and with a new name at the oldest message. A
-    // `from_offset` that is not NULL replaces the position at once, and so does a bookmark. Without
-    // these, the call gives `CAIRN_STATUS_INVALID_ARGUMENT` if the name has had another topic, key
-    // or filter.
+    // `from_offset` that is not NULL replaces the position at once, and so does a bookmark.
+    // Without these, the call gives `CAIRN_STATUS_INVALID_ARGUMENT` if the name has had another
+    // topic, key or filter.
     //
     // The cursor returns only durable messages, and cannot be a reverse one. It holds the name
     // until it is freed or its store is closed. Meanwhile, others get `CAIRN_STATUS_STORE_LOCKED`.
@@ -1269,8 +1269,8 @@ typedef struct cairn_scan_options {
     uint32_t whole_packs;
     // Must be 0.
     uint32_t reserved_2;
-    // The text of the `cairn_bookmark` at which the scan begins. Empty for none. The scan cannot be
-    // a reverse one, or have another `from_offset` than 0.
+    // The text of the `cairn_bookmark` at which the scan begins. Empty for none. The scan cannot
+    // be a reverse one, or have another `from_offset` than 0.
     struct cairn_str bookmark;
     // The physical offset at which a new name begins, such as the end of the log, or NULL. It does
     // not move a name that has a position. Without a name, it counts if the scan has neither a
@@ -2728,8 +2728,8 @@ cairn_status cairn_tail_open_bookmark(const struct cairn_store *store,
 // only.
 //
 // When the time runs out, or another thread closes the store while the tail waits at its end, the
-// batch is empty with `CAIRN_READ_OUTCOME_OFFSET_OVERFLOW_ONE`. A close that leaves messages unread
-// gives `CAIRN_STATUS_STORE_CLOSED`, and so do all calls on a closed store.
+// batch is empty with `CAIRN_READ_OUTCOME_OFFSET_OVERFLOW_ONE`. A close that leaves messages
+// unread gives `CAIRN_STATUS_STORE_CLOSED`, and so do all calls on a closed store.
 CAIRN_MUST_CHECK
 cairn_status cairn_tail_next(const struct cairn_tail *tail,
                              size_t max_messages,
@@ -2743,7 +2743,8 @@ cairn_status cairn_tail_next(const struct cairn_tail *tail,
 int64_t cairn_tail_offset(const struct cairn_tail *tail);
 
 // Gives the position after all messages that the tail has returned or filtered out, for
-// `cairn_tail_open_bookmark`. If another thread reads the tail, this waits for the end of its call.
+// `cairn_tail_open_bookmark`. If another thread reads the tail, this waits for the end of its
+// call.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` for the tail of a queue, and `CAIRN_STATUS_STORE_CLOSED`
 // if its store is closed.

@@ -59,7 +59,8 @@ impl cairn_batch {
         Self { messages: Messages::Many(messages), outcome, next_offset, range }
     }
 
-    /// Messages that were found by key or id, or are kept from a cursor. There is no next offset to read.
+    /// Messages that were found by key or id, or are kept from a cursor. There is no next offset to
+    /// read.
     pub(crate) fn looked_up(messages: Vec<MessageView>) -> Self {
         let found = !messages.is_empty();
         let outcome =

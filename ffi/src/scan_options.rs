@@ -70,9 +70,9 @@ pub struct cairn_scan_options {
     /// saves. It has 1 to 127 letters, digits, `%`, `-`, `_` and `|`. Empty for none.
     ///
     /// The cursor begins at the saved position, and with a new name at the oldest message. A
-    /// `from_offset` that is not NULL replaces the position at once, and so does a bookmark. Without
-    /// these, the call gives `CAIRN_STATUS_INVALID_ARGUMENT` if the name has had another topic, key
-    /// or filter.
+    /// `from_offset` that is not NULL replaces the position at once, and so does a bookmark.
+    /// Without these, the call gives `CAIRN_STATUS_INVALID_ARGUMENT` if the name has had another
+    /// topic, key or filter.
     ///
     /// The cursor returns only durable messages, and cannot be a reverse one. It holds the name
     /// until it is freed or its store is closed. Meanwhile, others get `CAIRN_STATUS_STORE_LOCKED`.
@@ -82,8 +82,8 @@ pub struct cairn_scan_options {
     pub whole_packs: u32,
     /// Must be 0.
     pub reserved_2: u32,
-    /// The text of the `cairn_bookmark` at which the scan begins. Empty for none. The scan cannot be
-    /// a reverse one, or have another `from_offset` than 0.
+    /// The text of the `cairn_bookmark` at which the scan begins. Empty for none. The scan cannot
+    /// be a reverse one, or have another `from_offset` than 0.
     pub bookmark: cairn_str,
     /// The physical offset at which a new name begins, such as the end of the log, or NULL. It does
     /// not move a name that has a position. Without a name, it counts if the scan has neither a

@@ -232,8 +232,8 @@ pub unsafe extern "C" fn cairn_tail_open_bookmark(
 /// only.
 ///
 /// When the time runs out, or another thread closes the store while the tail waits at its end, the
-/// batch is empty with `CAIRN_READ_OUTCOME_OFFSET_OVERFLOW_ONE`. A close that leaves messages unread
-/// gives `CAIRN_STATUS_STORE_CLOSED`, and so do all calls on a closed store.
+/// batch is empty with `CAIRN_READ_OUTCOME_OFFSET_OVERFLOW_ONE`. A close that leaves messages
+/// unread gives `CAIRN_STATUS_STORE_CLOSED`, and so do all calls on a closed store.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_tail_next(
@@ -264,7 +264,8 @@ pub unsafe extern "C" fn cairn_tail_offset(tail: *const cairn_tail) -> i64 {
 }
 
 /// Gives the position after all messages that the tail has returned or filtered out, for
-/// `cairn_tail_open_bookmark`. If another thread reads the tail, this waits for the end of its call.
+/// `cairn_tail_open_bookmark`. If another thread reads the tail, this waits for the end of its
+/// call.
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for the tail of a queue, and `CAIRN_STATUS_STORE_CLOSED`
 /// if its store is closed.

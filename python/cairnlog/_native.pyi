@@ -354,7 +354,14 @@ class Scan:
         """
     @property
     def bookmark(self) -> str:
-        """-"""
+        """The position after the messages that the scan has returned or filtered out, as a short
+        ASCII text that you can save anywhere. `scan` and `follow` resume there, and raise
+        CorruptionError if the log before it is no longer the same, as after a restore or a
+        power failure.
+
+        With `until_time`, it is before the first later message. A table does not move it. A
+        reverse scan raises InvalidArgumentError.
+        """
     @property
     def skipped(self) -> list[range]:
         """The damaged parts of the log that `on_damage="skip"` has left out so far, also in a
@@ -406,6 +413,10 @@ class Scan:
     def commit(self) -> None:
         """Saves the position of a scan with a `name`, and syncs it. The next scan with that name
         begins after the messages that this one has returned or filtered out.
+
+        If the scan was taken as a table since its last message, this saves the end of that
+        table, and moves the scan there. It raises InvalidArgumentError if no table was read
+        to its end.
 
         Raises InvalidArgumentError if the scan has no name. Raises CorruptionError if a
         repair has cut the log since the scan began, or its file was deleted.
@@ -1524,7 +1535,7 @@ class Metrics:
         """
     @property
     def follower_lag_bytes(self) -> dict[str, int]:
-        """-"""
+        """The size of the log after the position of each follower, in bytes, by its name."""
     def since(self, earlier: Metrics) -> Metrics:
         """What was measured since `earlier`, which comes from the same store."""
     def to_prometheus(self, store: str) -> str:
@@ -1714,15 +1725,21 @@ class ReadableStore:
               one by one
           name: the name under which the store keeps the position that `Scan.commit` saves: 1
               to 127 letters, digits, %, -, _ and |. The scan begins there, and with a new
-              name at the oldest message. A `from_offset` replaces the position at once. The
-              scan returns only durable messages, and holds the name until it or its store is
-              closed; default None
+              name at the oldest message. A `from_offset` or a bookmark replaces the position
+              at once. Without one, the call raises InvalidArgumentError if the name has had
+              another topic, key or filter. The scan returns only durable messages, and holds
+              the name until it or its store is closed; default None
+          bookmark: the `bookmark` of an earlier scan, at which this one begins. The call
+              raises CorruptionError if the log before it is no longer the same; default None
+          initial_offset: physical offset at which a new name begins, such as `max_offset`. It
+              does not move a name that has a position. Without a name, it counts if there is
+              neither a bookmark nor a `from_offset`; default None: the oldest message
 
         If the log has grown since, you can continue the iterator.
 
         A scan has a delayed message when it is due, and that of a transaction at its commit.
-        It has the store's own records only if you name their topic. `read_log` gives all
-        records.
+        It has retries, dead letters and the store's own records only if you name their topic.
+        `read_log` gives all records.
         """
     def follow(
         self,
@@ -1736,12 +1753,16 @@ class ReadableStore:
         """Returns an iterator over the log that waits at its end for new messages.
 
           from_offset: physical offset of a record; 0 for the oldest message, or `max_offset`
-              for new ones only. Without it, the call raises InvalidArgumentError
+              for new ones only. Without it or a bookmark, the call raises
+              InvalidArgumentError
           topic: only messages of this topic, from all its queues; default None: all topics
           filter: a Filter, or text with tags, such as "new || urgent"; default None: all
               messages
           timeout: stop after this time without a message, as seconds, a timedelta or text
               such as "30s"; default None: never
+          bookmark: the `bookmark` of an earlier iterator, at which this one begins. It
+              replaces a `from_offset` of 0. The call raises CorruptionError if the log before
+              it is no longer the same; default None
 
         Like `tail`, it returns only durable messages, and raises OffsetError if messages that
         it has not returned are gone. Without queues, each removed message counts as one of
@@ -1797,9 +1818,9 @@ class ReadableStore:
         messages. New messages of several queues can come in another order than that of the
         log, which `follow` keeps.
 
-        In a `Store` on a directory, it returns only durable messages, unless
-        `read_uncommitted` is set. It asks for their sync and waits for it, also with a
-        timeout of 0.
+        Except on a cluster or in the store of a broker, it returns only durable messages,
+        unless `read_uncommitted` is set. It asks for their sync and waits for it, also with a
+        timeout of 0: in a reader, for at most 3 seconds.
 
         Unless `strict_tail` is off, it raises OffsetError if messages that it has not
         returned are gone, or if the queue ends before `offset`, as in a restored backup.
@@ -1983,7 +2004,9 @@ class ReadableStore:
         Returns False if the time runs out.
         """
     def _has_selection(self, name: str) -> bool | None:
-        """Whether a scan has saved a position under this name."""
+        """Whether a name knows its selection, so that a scan can open it without a sync. None if
+        there is no such name.
+        """
     def _step_to_message(
         self, call: Call, topic: str, queue_id: int, offset: int
     ) -> Wait | bool | None:

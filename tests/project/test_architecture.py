@@ -129,7 +129,7 @@ def test_only_sys_names_an_operating_system() -> None:
 # Lower these limits when the numbers fall. If a binding needs more, first look for a rule in it
 # that belongs into the engine.
 MAX_NAMES_FOR_BINDINGS = 50
-MAX_HIDDEN_ITEMS = 263
+MAX_HIDDEN_ITEMS = 268
 
 
 @in_both_crates

@@ -40,6 +40,7 @@ def test_the_manual_lists_each_status():
 def test_the_manual_lists_each_metric_with_its_type_and_labels(tmp_path):
     with cairnlog.Store.open(tmp_path / "data", preset="jobs") as store:
         store.append("mails", "ada@example.com")
+        store.scan(name="uplink").close()
         text = store.metrics().to_prometheus("shop") + store._backlogs_to_prometheus("shop")
         outbox = cairnlog.Outbox(store, lambda: sqlite3.connect(tmp_path / "shop.db"))
         outbox.create_tables()

@@ -149,8 +149,8 @@ pub(super) const FOLLOWERS: &str = "Examples:
   $ cairnlog cat data --name uplink --max 1
   pears
   $ cairnlog followers data
-  name offset lag_bytes state
-  uplink ... closed
+  name offset lag_bytes state selection
+  uplink ... closed *
   $ cairnlog followers data --delete uplink
   cairnlog: deleted the name uplink";
 

@@ -51,7 +51,8 @@ impl ReadableStore {
     /// filter and the beginning in the options.
     #[doc(hidden)]
     pub fn tail_log(&self, options: &ScanOptions<'_>) -> Result<Scan> {
-        let (topic, filter) = (options.topic, options.filter.clone());
+        let topic = options.topic;
+        let filter = options.filter.clone();
         let readable = self.log_for("scan")?;
         let bookmarked = readable.check_bookmark(options)?;
         let from = bookmarked.or(options.from_offset).unwrap_or_default();

@@ -28,10 +28,10 @@ use crate::types::status::Status;
 
 /// A store that is open for reading only. Another process, or this one, can write to it meanwhile.
 ///
-/// A reader keeps no writer out, creates no file and changes nothing, so the right to read the directory
-/// is enough. Each call sees what the writer has stored by then. It sees a record in the log as
-/// soon as the record is complete. It sees the message in its queue then, too, also if the writer
-/// was killed or has turned the queues off. In a store with
+/// A reader keeps no writer out, creates no file and changes nothing, so the right to read the
+/// directory is enough. Each call sees what the writer has stored by then. It sees a record in the
+/// log as soon as the record is complete. It sees the message in its queue then, too, also if the
+/// writer was killed or has turned the queues off. In a store with
 /// [`FlushMode::Sync`](crate::FlushMode::Sync), the message must be durable for that.
 ///
 /// On Linux, the writer wakes the calls that wait. They also poll, every 0.2 ms at first. While the

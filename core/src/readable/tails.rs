@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairnlog_log::ReadableLog;
 use cairnlog_log::internals::{
     DurableHere, ScanEnd, SyncingEnd, TailLimit, check_queue_id, check_topic,
 };
@@ -120,7 +121,7 @@ impl ReadableStore {
     /// `None` if the tails of this store ask for no sync.
     fn syncing_end(&self) -> Option<SyncingEnd> {
         let reads_uncommitted = self.options().is_some_and(|options| options.read_uncommitted);
-        self.local.as_ref().filter(|_| !reads_uncommitted).map(SyncingEnd::of)
+        self.local.as_ref().filter(|_| !reads_uncommitted).map(ReadableLog::syncing_end)
     }
 
     /// `None` if tails read everything that is committed in this process.

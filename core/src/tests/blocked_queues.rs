@@ -147,13 +147,13 @@ fn a_tail_can_begin_behind_what_is_not_in_its_queue() {
     for (topic, end) in [("orders", 2), ("payments", 1)] {
         let mut at_end = tail(topic, end).unwrap();
         assert!(at_end.next().is_none(), "{topic}");
-        assert_eq!(tail(topic, end + 1).unwrap().offset().get(), end, "{topic}");
+        assert_eq!(tail(topic, end + 1).unwrap_err().status(), Status::OffsetOutOfRange, "{topic}");
     }
     let reader = Store::open_reader(scene.path(), &scene.options).unwrap();
     let tail = |offset| reader.tail("orders", 0, QueueOffset::new(offset), Filter::all());
-    assert!(tail(2).unwrap().next().is_none());
     // The reader finds the second message in the log.
-    assert_eq!(tail(3).unwrap().offset().get(), 2);
+    assert!(tail(2).unwrap().next().is_none());
+    assert_eq!(tail(3).unwrap_err().status(), Status::OffsetOutOfRange);
     scene.disk.clear_faults();
     store.close().unwrap();
 }

@@ -464,8 +464,8 @@ fn views_outlive_the_removal_of_their_file() {
     let mut again = store.scan(store.min_offset()).unwrap();
     assert_eq!(again.next().unwrap().unwrap().physical_offset(), places[6]);
     store.close().unwrap();
-    // After the store was closed, the scan ends without an error.
-    assert!(again.next().is_none() && scan.next().is_none());
+    assert!(again.next().is_none());
+    assert_eq!(scan.next().unwrap().unwrap_err().status(), Status::StoreClosed);
     assert_eq!(view.body().len(), THIRD);
 }
 

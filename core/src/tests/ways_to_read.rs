@@ -118,7 +118,7 @@ fn all_ways_agree_before_the_sync_after_it_and_after_retention() {
             wait_for_queues(writer);
         }
         for (process, store) in processes.all() {
-            let with_tails = process == "reader" || read_uncommitted;
+            let with_tails = read_uncommitted;
             let mut expected = if waits_for_sync { OF_THE_LOG.to_vec() } else { every_way.clone() };
             expected.retain(|way| with_tails || !TAILS.contains(way));
             assert_eq!(ways_that_find(store, &placed, with_tails), expected, "{case}: {process}");

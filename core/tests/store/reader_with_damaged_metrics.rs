@@ -11,6 +11,7 @@ use crate::common::{LONG, patient_options};
 
 const START: PhysicalOffset = PhysicalOffset::new(0);
 const MESSAGES: usize = 3;
+const FENCED: u64 = 6;
 const TAIL_LIMIT: u64 = 7;
 const INVERTED_TAIL_LIMIT: u64 = 13;
 
@@ -66,7 +67,7 @@ impl Written {
         let store = Store::open(path, options).unwrap();
         let append = || store.append(&Message::new("t", b"x").keys(&["k"])).unwrap();
         append();
-        let early = Store::open_reader(path, options).unwrap();
+        let early = open_reader(path, options, writer);
         let files = ["metrics", "abort", "checkpoint"].map(|name| path.join(name));
         let [older_metrics, abort, checkpoint] = files.each_ref().map(|it| fs::read(it).unwrap());
         (1..MESSAGES).for_each(|_| _ = append());
@@ -120,6 +121,12 @@ fn options(flush_mode: FlushMode, has_queues: bool) -> StoreOptions {
     options
 }
 
+/// Beside a writer, its tails ask for no sync, because each of these would take a moment.
+fn open_reader(path: &Path, options: &StoreOptions, writer: Writer) -> StoreReader {
+    let options = options.clone().with(|it| it.read_uncommitted = writer == Writer::Open);
+    Store::open_reader(path, &options).unwrap()
+}
+
 fn count_in_tail(reader: &StoreReader) -> usize {
     reader.follow("t", START, Filter::all()).unwrap().map(Result::unwrap).count()
 }
@@ -137,7 +144,7 @@ fn check_all_damage(writer: Writer) {
                 let case = format!("{flush_mode:?}, queues {has_queues}, {damage:?}");
                 let written = Written::new(&options, writer);
                 written.damage(damage);
-                let late = Store::open_reader(written.store.path(), &options).unwrap();
+                let late = open_reader(written.store.path(), &options, writer);
                 for reader in [&written.early, &late] {
                     let looks_intact =
                         matches!(damage, Damage::Older | Damage::LimitOfEarlierVersion);
@@ -162,6 +169,21 @@ fn no_message_is_hidden_beside_a_writer() {
 }
 
 #[test]
+fn a_tail_that_asks_for_syncs_gets_each_durable_message() {
+    let options = options(FlushMode::Async, true);
+    for damage in [Damage::Word(FENCED, 1), Damage::Filled(1), Damage::Deleted] {
+        let written = Written::new(&options, Writer::Open);
+        written.damage(damage);
+        if damage == Damage::Deleted {
+            written.store.flush().unwrap();
+        }
+        let reader = Store::open_reader(written.store.path(), &options).unwrap();
+        let mut tail = reader.follow("t", START, Filter::all()).unwrap();
+        assert!((0..MESSAGES).all(|_| tail.next_timeout(LONG).unwrap().is_some()), "{damage:?}");
+    }
+}
+
+#[test]
 fn no_message_is_hidden_after_a_kill() {
     check_all_damage(Writer::Killed);
 }
@@ -173,8 +195,9 @@ fn no_message_is_hidden_after_a_close() {
 
 #[test]
 fn messages_whose_sync_a_kill_has_prevented_stay_hidden() {
-    let options = options(FlushMode::Sync, false);
+    let mut options = options(FlushMode::Sync, false);
     let written = Written::new(&options, Writer::Killed);
+    options.read_uncommitted = true;
     let path = written.store.path();
     let limit = written.early.scan(START).unwrap().nth(1).unwrap().unwrap().physical_offset();
     set_word(path, TAIL_LIMIT, limit.get() + 1);

@@ -271,7 +271,7 @@ fn each_open_struct_has_its_beginning() {
             found += 1;
         }
     }
-    assert_eq!(found, 23);
+    assert_eq!(found, 24);
 }
 
 /// A program that expects one call for each job would have a data race.

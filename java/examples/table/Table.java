@@ -47,7 +47,8 @@ public final class Table implements AutoCloseable {
       log.close();
       throw new IOException("the snapshot is missing, or does not belong to this log");
     }
-    for (MessageView change : log.scan(ScanOptions.defaults().topic("changes").fromOffset(offset))) {
+    ScanOptions changes = ScanOptions.defaults().topic("changes").fromOffset(offset);
+    for (MessageView change : log.scan(changes)) {
       decode(change.body(), rows);
       offset = change.endOffset();
     }

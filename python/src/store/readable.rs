@@ -245,8 +245,8 @@ impl ReadableStore {
     /// `follow` keeps.
     ///
     /// Except on a cluster or in the store of a broker, it returns only durable messages, unless
-    /// `read_uncommitted` is set. It asks for their sync and waits for it, also with a timeout of 0:
-    /// in a reader, for at most 3 seconds.
+    /// `read_uncommitted` is set. It asks for their sync and waits for it, also with a timeout of
+    /// 0: in a reader, for at most 3 seconds.
     ///
     /// Unless `strict_tail` is off, it raises OffsetError if messages that it has not returned are
     /// gone, or if the queue ends before `offset`, as in a restored backup.

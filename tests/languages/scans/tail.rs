@@ -57,7 +57,8 @@ impl Row {
     fn begin(&mut self, kind: &str, start: &str, bookmark: &str) -> Result<()> {
         (self.tail, self.scan) = (None, None);
         let store: &ReadableStore = self.beside.as_deref().unwrap_or(&self.store);
-        let (from, all) = (start.parse().unwrap_or(0), Filter::all());
+        let from = start.parse().unwrap_or(0);
+        let all = Filter::all();
         match (kind, (start == "mark").then(|| bookmark.parse()).transpose()?) {
             ("queue", _) => self.tail = Some(store.tail("t", 0, QueueOffset::new(from), all)?),
             ("topic", Some(bookmark)) => self.scan = Some(store.follow_from("t", bookmark, all)?),

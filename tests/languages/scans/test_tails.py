@@ -5,10 +5,10 @@ input, a verb and two words, and prints `ok`, an answer, or `error` and a status
 
     open PATH -         opens a store. `reader` opens a reader, `client` a leader and its client,
                         and `beside` a writer and a reader, of which the second has the tails
-    queue OFFSET -      begins a tail of queue 0 of the topic `t`. `topic` follows that topic, `scan`
-                        scans it, and `named` does so under a name. Each first closes the last one.
-                        In place of 0, the last three can have `mark` for the bookmark. `named` can
-                        have `other` for that topic, and `end` for the beginning of a new name
+    queue OFFSET -      begins a tail of queue 0 of the topic `t`. `topic` follows that topic,
+                        `scan` scans it, and `named` does so under a name. Each first closes the
+                        last one. In place of 0, the last three can have `mark` for the bookmark.
+                        `named` can have `other` for that topic, and `end` for a new name
     mark - -            keeps the bookmark, also for later stores
     names - -           prints the name, the selection and whether there is a lag, for each follower
     next MAX MS         prints `got` and the queue offsets of up to MAX messages

@@ -170,8 +170,8 @@ fn with_id(
 ) -> Result<Page, Failure> {
     let query::Matches { mut messages, mut damage } = query::by_id(log, wanted.topic, id)?;
     let searched = messages.len();
-    let (from, until) =
-        (wanted.from_time.unwrap_or(i64::MIN), wanted.until_time.unwrap_or(i64::MAX));
+    let from = wanted.from_time.unwrap_or(i64::MIN);
+    let until = wanted.until_time.unwrap_or(i64::MAX);
     let now_ms = jiff::Timestamp::now().as_millisecond();
     messages.retain(|message| {
         message.record().may_be_stored_within(from, until, now_ms)

@@ -25,7 +25,7 @@
 //! | `lookup` | finds what is at a physical offset, or before it |
 //! | `packed` | gives the messages of one pack |
 //! | `position` | is a position that notices a change of the log, and its text as a bookmark |
-//! | `time_limit` | decides which records are after `until_time`, also after the clock was set back |
+//! | `time_limit` | decides which records are after `until_time`, whatever the clock did |
 //! | `scan` | is the public iterator, with its filters and waits |
 //! | `entries` | lists all that an unrecovered log has, for checks |
 //!
@@ -68,7 +68,6 @@ mod reads;
 mod records;
 pub(crate) mod recover;
 mod scan;
-mod source;
 mod stored_body;
 mod time_limit;
 mod topics;
@@ -107,12 +106,13 @@ pub use read_only::{open_listed, open_log, open_read_only};
 pub(crate) use reads::read_log;
 pub use reads::{Batch, read_at};
 pub use records::{LogItem, Records};
-pub use scan::{AskForSync, Deletions, Direction, Locator, Scan, ScanEnd, open_tail};
-pub(crate) use scan::{
-    Either, Positions, SavePosition, ScanContext, SelectPacked, Unpack, check_range, open_reverse,
-    open_scan,
+pub use scan::{
+    AskForSync, Deletions, Direction, Locator, ReadInto, Scan, ScanEnd, Source, Taken, open_tail,
 };
-pub use source::{ReadInto, Source, Taken};
+pub(crate) use scan::{
+    Either, Positions, SavePosition, ScanContext, SelectPacked, Unpack, check_range,
+    check_was_read, open_reverse, open_scan,
+};
 pub use time_limit::TimeLimit;
 pub(crate) use topics::QueueState;
 pub use topics::TopicTable;

@@ -6,8 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::message_view::MessageView;
-use super::source::{ReadInto, Source, Taken, check_was_read};
-use super::{Bookmark, Scan};
+use super::{Bookmark, ReadInto, Scan, Source, Taken, check_was_read};
 use crate::runtime::error::Result;
 use crate::runtime::step::{Call, Step};
 use crate::types::offset::PhysicalOffset;
@@ -147,7 +146,8 @@ impl<S: Source + ?Sized> ReadAhead<S> {
         offset: Option<PhysicalOffset>,
     ) -> Result<impl FnOnce() -> Result<()> + Send + use<S>> {
         let (name, positions) = Scan::name_of(self.source.as_scan())?;
-        let (name, positions) = (Arc::clone(name), Arc::clone(positions));
+        let name = Arc::clone(name);
+        let positions = Arc::clone(positions);
         let offset = self.or_position(offset)?;
         Ok(move || name.commit(&positions, offset))
     }

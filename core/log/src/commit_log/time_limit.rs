@@ -34,7 +34,9 @@ impl TimeLimit {
     pub(crate) fn new(log: &Arc<MappedFileQueue>, until_ms: i64, clock: &dyn Clock) -> Self {
         // The end comes first, so that a right clock is behind no record before it.
         let log_end = log.committed().get();
-        let (now_ms, newest_ms, undated) = (clock.wall_ms(), OnceLock::new(), Mutex::default());
+        let now_ms = clock.wall_ms();
+        let newest_ms = OnceLock::new();
+        let undated = Mutex::default();
         Self { log: Arc::clone(log), until_ms, now_ms, log_end, newest_ms, undated }
     }
 
@@ -46,7 +48,8 @@ impl TimeLimit {
 
     #[cold]
     fn is_future_too_late(&self, record: &RecordView<'_>) -> bool {
-        let (offset, born_ms) = (record.physical_offset().get(), record.born_timestamp_ms());
+        let offset = record.physical_offset().get();
+        let born_ms = record.born_timestamp_ms();
         if offset >= self.log_end {
             // Store times rise again only when the clock has reached them.
             return born_ms > self.until_ms || record.store_timestamp_ms() > self.newest_ms();

@@ -102,7 +102,8 @@ impl HeldName {
         log.disk().remove_durably(&path).or_fail("cannot remove", &path).map(|()| true)
     }
 
-    /// The committed offset, or `None` if the name is new. Fails unless the scan can continue there.
+    /// The committed offset, or `None` if the name is new. Fails unless the scan can continue
+    /// there.
     pub(crate) fn committed(&self) -> Result<Option<PhysicalOffset>> {
         let Saved { position, selection, .. } =
             self.with_file(&mut |locked| locked.saved.clone())?;

@@ -4,8 +4,8 @@
 //! The follower writes that file, also from another process. The writer of the store reads it
 //! before it removes a log file, and lowers it after recovery has cut the log.
 //!
-//! `slots.rs` has the format, `selection.rs` what a name selects, and `held.rs` the name that a scan
-//! holds.
+//! `slots.rs` has the format, `selection.rs` what a name selects, and `held.rs` the name that a
+//! scan holds.
 
 mod held;
 mod selection;

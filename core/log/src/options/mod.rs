@@ -387,9 +387,9 @@ options! {
     /// then gets a message sooner, and keeps a processor busy.
     ///
     /// A scan that polls or spins needs no system call, except to look at the log files once a
-    /// second, and sees a new message within microseconds. One that sleeps gets it within 0.2 ms, on macOS
-    /// or from a RocketMQ broker within 50 ms. The tail of a queue reads the queue's file, which
-    /// gets a message within 20 ms.
+    /// second, and sees a new message within microseconds. One that sleeps gets it within 0.2 ms,
+    /// on macOS or from a RocketMQ broker within 50 ms. The tail of a queue reads the queue's file,
+    /// which gets a message within 20 ms.
     reader_spin_us: usize = 0, "", value::count, from 0 to 60_000_000;
     /// Lets a tail fail with `OFFSET_OUT_OF_RANGE` if messages that it has not returned are gone,
     /// or if it begins after the end of its queue. With `false` it continues with the oldest one
@@ -437,8 +437,8 @@ options! {
     flush_consumer_offset_interval_ms: u64 = 5000,
         "flushConsumerOffsetInterval", value::positive_ms, from 1;
     /// Lets tails return messages before they are durable, so that they ask for no sync. With sync
-    /// flush, consumers and reads get them, too. A reader needs it in its own options. In this name,
-    /// "uncommitted" means "not yet durable".
+    /// flush, consumers and reads get them, too. A reader needs it in its own options. In this
+    /// name, "uncommitted" means "not yet durable".
     read_uncommitted: bool = false, "readUnCommitted", value::switch;
     /// The delay of each level, as numbers with `s`, `m`, `h` or `d`. The first is level 1. A
     /// change does not affect scheduled messages.

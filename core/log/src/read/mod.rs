@@ -29,6 +29,7 @@ mod tail_limit;
 mod waits;
 mod walk;
 mod watcher;
+mod written_by;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64};

@@ -97,7 +97,7 @@ impl ReadableLog {
 
     /// Fails beside RocketMQ, which does not show how far its log is durable.
     fn check_knows_durable(&self) -> Result<()> {
-        let end = self.durable_end();
+        let end = self.written_by.durable_end();
         Arc::clone(&end).limit_when_known(u64::MAX);
         end.check()
     }

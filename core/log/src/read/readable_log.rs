@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use super::deletions::SavedDeletions;
 use super::end_by_time::EndByTime;
-use super::{DurableHere, DurableThere, OnDamage, ScanOptions, SyncingEnd, WatchedLog};
+use super::written_by::WrittenBy;
+use super::{OnDamage, ScanOptions, SyncingEnd, WatchedLog};
 use crate::append::Appender;
 use crate::commit_log::presence::check_none_lost;
 use crate::commit_log::{
@@ -38,12 +39,6 @@ pub struct ReadableLog {
     #[doc(hidden)]
     pub deletions: Arc<dyn Deletions>,
     pub(super) names: Arc<HeldNames>,
-}
-
-#[derive(Debug, Clone)]
-pub(super) enum WrittenBy {
-    ThisProcess(Arc<Appender>),
-    OtherProcess(Arc<WatchedLog>),
 }
 
 impl ReadableLog {
@@ -229,8 +224,8 @@ impl ReadableLog {
         let skips = on_damage == OnDamage::Skip;
         let crc = if skips { CrcCheck::Verify } else { self.crc };
         let end = match options.held_name {
-            Some(_) => Some(Arc::new(SyncingEnd::of_name(self)) as _),
-            None if durable => Some(self.durable_end()),
+            Some(_) => Some(Arc::new(SyncingEnd::of_name(&self.written_by)) as _),
+            None if durable => Some(self.written_by.durable_end()),
             None => self.readable_end(),
         };
         let mut scan = if reverse {
@@ -248,7 +243,7 @@ impl ReadableLog {
                 opened => opened?,
             };
             if scan.offset() > from {
-                // 0 stands for the oldest message, but a bookmark must not miss what was just removed.
+                // A bookmark at 0 must not miss what was just removed.
                 self.check_bookmark_of_scan(options)?;
             }
             self.with_end(scan.with_positions(self.positions_for(options)), options)
@@ -342,12 +337,11 @@ impl ReadableLog {
         }
     }
 
-    /// The end of the log for scans with the option `durable`.
-    pub(super) fn durable_end(&self) -> Arc<dyn ScanEnd> {
-        match &self.written_by {
-            WrittenBy::ThisProcess(_) => Arc::new(DurableHere(self.files.durable().clone())),
-            WrittenBy::OtherProcess(watched) => Arc::new(DurableThere(Arc::clone(watched))),
-        }
+    /// The end of the log for tails, which ask for syncs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn syncing_end(&self) -> SyncingEnd {
+        SyncingEnd::of_tail(&self.written_by)
     }
 
     /// Adds the lags of followers to the metrics of the writer, and what the scans of this store or
@@ -395,14 +389,7 @@ impl ReadableLog {
     #[doc(hidden)]
     #[inline]
     pub fn check(&self) -> Result<()> {
-        match &self.written_by {
-            WrittenBy::ThisProcess(appender) => appender.check_readable(),
-            WrittenBy::OtherProcess(watched) if watched.is_closed() => {
-                let what = if watched.has_leader() { "store" } else { "reader" };
-                Err(Error::new(Status::StoreClosed, format!("the {what} was closed")))
-            }
-            WrittenBy::OtherProcess(_) => Ok(()),
-        }
+        self.written_by.check()
     }
 
     /// While the store closes, its log and its queues may be gone already. So a read that did not

@@ -108,8 +108,8 @@ pub struct ScanOptions<'a> {
     /// `from_offset` or a bookmark replaces the position at once. Without one, the scan fails with
     /// [`Status::InvalidArgument`] if the name has had another topic, key or filter.
     ///
-    /// The scan returns only durable messages. It holds the name until it is dropped or its store is
-    /// closed, and cannot be a reverse one.
+    /// The scan returns only durable messages. It holds the name until it is dropped or its store
+    /// is closed, and cannot be a reverse one.
     pub name: Option<&'a str>,
     /// Describes what the caller tests of each message itself, so that a name can remember it.
     #[doc(hidden)]

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use super::readable_log::WrittenBy;
-use super::{DurableUnlessBroker, ReadableLog, TailLimit, WatchedLog};
+use super::written_by::WrittenBy;
+use super::{DurableUnlessBroker, TailLimit};
 use crate::append::Pending;
 use crate::commit_log::{AskForSync, ScanEnd};
 use crate::flush::store_closed;
@@ -19,32 +19,31 @@ use crate::runtime::wait::{Awaited, MarkPassed};
 /// The durable end of a log, for a scan that can ask its writer to move it.
 #[derive(Debug, Clone)]
 pub struct SyncingEnd {
-    log: ReadableLog,
+    written_by: WrittenBy,
     durable: Arc<dyn ScanEnd>,
 }
 
 impl SyncingEnd {
-    /// For a tail.
-    pub fn of(log: &ReadableLog) -> Self {
-        let of_reader = log.of_reader().map(|it| Arc::new(DurableUnlessBroker::of(it)) as _);
-        Self::at(log, of_reader.unwrap_or_else(|| log.durable_end()))
+    pub(super) fn of_tail(written_by: &WrittenBy) -> Self {
+        let of_reader = written_by.of_reader().map(|it| Arc::new(DurableUnlessBroker::of(it)) as _);
+        Self::at(written_by, of_reader.unwrap_or_else(|| written_by.durable_end()))
     }
 
     /// For a scan with a name, which fails beside RocketMQ.
-    pub(super) fn of_name(log: &ReadableLog) -> Self {
-        Self::at(log, log.durable_end())
+    pub(super) fn of_name(written_by: &WrittenBy) -> Self {
+        Self::at(written_by, written_by.durable_end())
     }
 
-    fn at(log: &ReadableLog, durable: Arc<dyn ScanEnd>) -> Self {
-        log.of_reader().iter().for_each(|watched| watched.begin_following());
-        Self { log: log.clone(), durable }
+    fn at(written_by: &WrittenBy, durable: Arc<dyn ScanEnd>) -> Self {
+        written_by.of_reader().iter().for_each(|watched| watched.begin_following());
+        Self { written_by: written_by.clone(), durable }
     }
 
-    /// Lets the writer or a client ask for the sync of all that was appended, at the pace that tails
-    /// share. In a client, the wait also ends without that sync if the leader is stalled.
+    /// Lets the writer or a client ask for the sync of all that was appended, at the pace that
+    /// tails share. In a client, the wait also ends without that sync if the leader is stalled.
     pub fn request(&self) -> Result<Pending> {
-        self.log.check()?;
-        match &self.log.written_by {
+        self.written_by.check()?;
+        match &self.written_by {
             WrittenBy::ThisProcess(appender) => {
                 Ok(Pending::of_group(appender.flush.sync.request_for_tails(), None, None))
             }
@@ -57,7 +56,7 @@ impl SyncingEnd {
     /// Whether the queues lack messages that a sync would bring: they get only durable ones, or the
     /// messages are still in a buffer.
     pub fn holds_messages_back(&self) -> bool {
-        match &self.log.written_by {
+        match &self.written_by {
             WrittenBy::ThisProcess(appender) => {
                 let log = appender.commit_log.files();
                 let appended = log.published();
@@ -79,9 +78,9 @@ impl ScanEnd for SyncingEnd {
     /// store with sync flush are about to be synced in any case.
     fn update_end(&self) {
         self.durable.update_end();
-        if let WrittenBy::ThisProcess(appender) = &self.log.written_by
+        if let WrittenBy::ThisProcess(appender) = &self.written_by
             && appender.options.transient_store_pool_enable
-            && self.log.check().is_ok()
+            && self.written_by.check().is_ok()
         {
             // A failure fences the store, which the next sync reports.
             let _ = appender.commit_log.commit();
@@ -97,7 +96,7 @@ impl ScanEnd for SyncingEnd {
     }
 
     fn arrival(self: Arc<Self>, position: u64) -> Box<dyn Awaited> {
-        match &self.log.written_by {
+        match &self.written_by {
             WrittenBy::ThisProcess(appender) => {
                 Box::new(MarkPassed::new(appender.commit_log.files().committed().clone(), position))
             }
@@ -116,21 +115,12 @@ impl ScanEnd for SyncingEnd {
 
 impl AskForSync for SyncingEnd {
     fn begin_sync(&self) -> Result<Box<dyn Awaited>> {
-        match self.log.of_reader() {
-            Some(watched) => {
-                self.log.check().and_then(|()| watched.ask_for_sync(Arc::clone(&self.durable)))
-            }
+        match self.written_by.of_reader() {
+            Some(watched) => self
+                .written_by
+                .check()
+                .and_then(|()| watched.ask_for_sync(Arc::clone(&self.durable))),
             None => Ok(Box::new(Synced(self.request()?))),
-        }
-    }
-}
-
-impl ReadableLog {
-    /// `None` in the writer and its clients.
-    fn of_reader(&self) -> Option<&Arc<WatchedLog>> {
-        match &self.written_by {
-            WrittenBy::OtherProcess(watched) if !watched.has_leader() => Some(watched),
-            _ => None,
         }
     }
 }

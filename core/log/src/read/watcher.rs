@@ -51,7 +51,8 @@ impl WatchedLog {
         if self.has_fixed_files || !NoFork::install() {
             return;
         }
-        let (log_min, oldest) = (self.log.min_offset(), self.oldest_path());
+        let log_min = self.log.min_offset();
+        let oldest = self.oldest_path();
         let mut watch = Watch { watched: Arc::clone(self), log_min, oldest, on_removal };
         let step = move |wake| {
             if wake != Wake::Stopped {

@@ -99,18 +99,7 @@ fn a_commit_covers_what_was_filtered_out_but_not_what_is_after_until_time() {
     assert_eq!(take(&mut scan, 9), "a");
     scan.commit().unwrap();
     drop(scan);
-    assert_eq!(forward(&log, 9), "b");
-}
-
-#[test]
-fn a_reader_gets_only_durable_messages_and_the_writer_syncs_for_its_own_scan() {
-    let scene = scene();
-    let log = scene.open().unwrap();
-    append(&log, "a");
-    log.append(&Message::new("t", b"b")).unwrap();
-    assert_eq!(forward(&reader(&scene), 9), "a");
-    assert_eq!(forward(&log, 9), "b");
-    assert_eq!(log.durable_offset(), log.max_offset());
+    assert_eq!(take(&mut log.scan_with(&uplink().topic("t")).unwrap(), 9), "b");
 }
 
 #[test]
@@ -385,7 +374,8 @@ fn a_name_refuses_another_selection_without_a_position() {
     append(&log, "a b");
     let tags = |text| Filter::tags(text).unwrap();
     let long = "x".repeat(300);
-    let (first, second) = (format!("{long}1"), format!("{long}2"));
+    let first = format!("{long}1");
+    let second = format!("{long}2");
     let all = [
         uplink(),
         uplink().topic("t"),

@@ -147,7 +147,8 @@ impl AnyQueues {
         let Self::Local(reading) = self else {
             return Ok(AnyOf::boxed(vec![self.wait_message_async(topic, queue_id, offset)?]));
         };
-        let (reading, topic) = (reading.clone(), topic.to_owned());
+        let reading = reading.clone();
+        let topic = topic.to_owned();
         Ok(Box::new(MessageArrival { reading, topic, queue_id, offset, future: None }))
     }
 
@@ -190,7 +191,8 @@ impl AnyQueues {
             |count: Arc<Watermark>| WaitFuture::new(Arc::clone(&count), count.get() + 1);
         let (more_queues, queue_ids) = match self {
             Self::Local(reading @ Reading { source: Source::WatchedStore(watched), .. }) => {
-                let (reading, topic) = (reading.clone(), topic.to_owned());
+                let reading = reading.clone();
+                let topic = topic.to_owned();
                 let brings = move || reading.ends_wait_in_topic(&topic, &known);
                 return Ok(Arc::clone(&watched.of_log).polled(None, Arc::new(brings)));
             }

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use cairnlog_log::internals::SyncingEnd;
-
 use super::service::Service;
 use crate::backend::{Appending, Backend, Positions, Waiting};
 use crate::engine::Engine;
@@ -32,7 +30,7 @@ impl LogCalls<'_> {
 
     /// Like [`Self::flush`], at the pace that all tails share.
     pub(super) fn sync_for_tails(&self) -> Result<Positions> {
-        SyncingEnd::of(&self.engine.writer.log).request()?.wait().and_then(|()| self.positions())
+        self.engine.writer.log.syncing_end().request()?.wait().and_then(|()| self.positions())
     }
 
     /// Brings all messages into their queues that may be there, and those before `appended`.

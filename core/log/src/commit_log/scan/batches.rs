@@ -1,8 +1,8 @@
 //! The [step](Source::step) of a scan, which reads many messages at once.
 
+use super::source::{ReadInto, Source, Taken};
 use super::{Scan, Wanted};
 use crate::commit_log::message_view::{BorrowedMessage, MessageView};
-use crate::commit_log::source::{ReadInto, Source, Taken};
 use crate::files::mapped::Pin;
 use crate::runtime::error::Result;
 use crate::runtime::step::{Call, Step};

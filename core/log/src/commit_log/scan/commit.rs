@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use super::source::check_was_read;
 use super::{Positions, Scan};
-use crate::commit_log::source::check_was_read;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::opaque::opaque_debug;
 use crate::types::offset::PhysicalOffset;

@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use super::batches::Filled;
+use super::source::{ReadInto, Taken};
 use super::{IsOver, Scan};
 use crate::commit_log::message_view::MessageView;
-use crate::commit_log::source::{ReadInto, Taken};
 use crate::files::codec::record::CrcCheck;
 use crate::runtime::error::Result;
 use crate::runtime::opaque::opaque_debug;
@@ -107,7 +107,8 @@ impl Scan {
     #[cold]
     fn check_backlog(&mut self) {
         self.scan_end.iter().for_each(|scan_end| scan_end.update_end());
-        let (position, published) = (self.cursor.position, self.queue.published());
+        let position = self.cursor.position;
+        let published = self.queue.published();
         let backlog_bytes = published.saturating_sub(position);
         let least_bytes = self.round.least_backlog_bytes.get_or_insert(backlog_bytes);
         *least_bytes = backlog_bytes.min(*least_bytes);

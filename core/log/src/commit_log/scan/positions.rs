@@ -38,7 +38,8 @@ struct LastPosition {
 impl Positions {
     /// For a scan that has begun at a physical offset.
     pub(crate) fn new(log: &Arc<MappedFileQueue>, begin: u64, limit: Option<TimeLimit>) -> Self {
-        let (time_limit, in_time_to) = (limit.map(Arc::new), AtomicU64::new(begin));
+        let time_limit = limit.map(Arc::new);
+        let in_time_to = AtomicU64::new(begin);
         Self { log: Arc::clone(log), time_limit, in_time_to, last: Mutex::default() }
     }
 
@@ -97,7 +98,8 @@ impl Positions {
 
     fn search(&self, offset: u64) -> Result<LastPosition> {
         if let Some(pack) = pack_around(&self.log, offset) {
-            let (start, record) = (pack.physical_offset().get(), pack.record());
+            let start = pack.physical_offset().get();
+            let record = pack.record();
             let count = record.packed_count().filter(|count| *count <= record.bytes().len());
             let packed_offsets = start..start + count.unwrap_or(0) as u64;
             if packed_offsets.contains(&offset) {

@@ -32,7 +32,8 @@ mod at {
     pub(super) const SIGNAL: usize = 4;
     /// See [`Dispatched`](super::Dispatched). Versions before 0.7.0 count messages here.
     pub(super) const DISPATCHED: usize = 5;
-    /// The code of the status that has raised the fence, or zero.
+    /// The code of the status that has raised the fence, or zero. The upper half has the code with
+    /// all bits inverted, so that damage rarely fails a tail. Versions before 0.8.0 leave it 0.
     pub(super) const FENCED: usize = 6;
     /// One more than the physical offset up to which tails may read. Zero for no limit.
     pub(super) const TAIL_LIMIT: usize = 7;
@@ -188,7 +189,8 @@ impl Recorder {
 
     /// Shows other processes why the store refuses writes.
     pub(crate) fn fenced(&self, cause: Status) {
-        self.words[at::FENCED].store(cause.code().cast_unsigned().into(), Ordering::Relaxed);
+        let code = cause.code().cast_unsigned();
+        self.words[at::FENCED].store(u64::from(!code) << 32 | u64::from(code), Ordering::Relaxed);
     }
 
     /// Shows other processes the device and the reserved bytes of two log files.
@@ -316,7 +318,8 @@ impl RemoteWriter {
 
     /// The status of the failure after which the writer refuses writes.
     pub(crate) fn fenced(&self) -> Option<Status> {
-        cause_of_fence(self.word(at::FENCED))
+        let word = self.word(at::FENCED);
+        cause_of_fence(word).filter(|_| (word >> 32) as u32 == !(word as u32))
     }
 
     /// Zero if the file has other content than metrics.

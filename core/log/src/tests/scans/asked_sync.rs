@@ -43,7 +43,8 @@ fn a_sync_ends_the_request_that_it_covers() {
 fn readers_share_the_pace_of_tails() {
     let (scene, log, _reader, mut scan) = followed();
     let syncs = || scene.disk.count(Call::SyncData, "commitlog") as u128;
-    let (begin, before) = (Instant::now(), syncs());
+    let begin = Instant::now();
+    let before = syncs();
     for _ in 0..30 {
         fill(&log, 1, 100);
         assert!(scan.next_timeout(PATIENCE).unwrap().is_some());

@@ -79,7 +79,8 @@ impl World {
 
     /// A power failure takes what is not durable.
     fn cut(&mut self) {
-        let (durable, end) = (self.log.durable_offset().get(), self.log.max_offset().get());
+        let durable = self.log.durable_offset().get();
+        let end = self.log.max_offset().get();
         let mut after = self.scene.copy();
         after.boot_id += 1;
         for start in (durable / SEGMENT * SEGMENT..end).step_by(SEGMENT as usize) {

@@ -101,7 +101,9 @@ fn names_and_bookmarks_get_each_message_once_from_spans() {
     let scene = Scene::new(FlushMode::Async);
     let log = scene.open().unwrap();
     let (placed, begin_ms) = after_a_wrong_clock(&scene, &log);
-    let (mut by_name, mut by_bookmark, mut bookmark) = (Vec::new(), Vec::new(), None);
+    let mut by_name = Vec::new();
+    let mut by_bookmark = Vec::new();
+    let mut bookmark = None;
     for minutes in -1..8 {
         let mut options = ScanOptions::new().until_time(begin_ms + minutes * MINUTE_MS);
         let mut scan = log.scan_with(&options.clone().name("export")).unwrap();

@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 1070906480;
+  static final int ABI_VERSION = 849918320;
 
   private Native() {}
 
@@ -398,10 +398,6 @@ final class Native {
 
   static native byte[] storeGroups(long store);
 
-  static native byte[] storeFollowers(long store);
-
-  static native byte[] storeDeleteFollower(long store, byte[] name);
-
   static native byte[] storeGroupProgress(long store, byte[] group);
 
   static native byte[] storeConsumerOffset(long store, byte[] group, byte[] topic, int queueId);
@@ -414,6 +410,10 @@ final class Native {
   static native byte[] storeDeleteGroup(long store, byte[] group);
 
   static native byte[] storeUnsubscribe(long store, byte[] group, byte[] topic);
+
+  static native byte[] storeFollowers(long store);
+
+  static native byte[] storeDeleteFollower(long store, byte[] name);
 
   static native void storeRollbackTransaction(long store, long halfOffset);
 

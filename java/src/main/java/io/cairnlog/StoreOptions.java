@@ -525,8 +525,8 @@ public final class StoreOptions {
 
     /**
      * Lets tails return messages before they are durable, so that they ask for no sync. With sync
-     * flush, consumers and reads get them, too. In this name, "uncommitted" means "not yet
-     * durable". Default false.
+     * flush, consumers and reads get them, too. A reader needs it in its own options. In this name,
+     * "uncommitted" means "not yet durable". Default false.
      */
     public Builder readUncommitted(boolean value) {
       return set("read_uncommitted", value);

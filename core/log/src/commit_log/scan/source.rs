@@ -4,8 +4,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::message_view::{BorrowedMessage, MessageView};
-use super::{Bookmark, Scan};
+use super::Scan;
+use crate::commit_log::{Bookmark, BorrowedMessage, MessageView};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::opaque::opaque_debug;
 use crate::runtime::step::{Call, Step};
@@ -58,7 +58,7 @@ pub trait Source: Send + Sync {
 opaque_debug!(Source);
 
 /// Fails if an offset is after the position of a scan.
-pub(super) fn check_was_read(offset: PhysicalOffset, position: PhysicalOffset) -> Result<()> {
+pub(crate) fn check_was_read(offset: PhysicalOffset, position: PhysicalOffset) -> Result<()> {
     if offset <= position {
         return Ok(());
     }
