@@ -17,8 +17,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Itera
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
-from typing import Any, Concatenate, Self, Unpack
-from weakref import WeakSet
+from typing import Any, Self, Unpack
 
 from ._aio_consumers import AsyncConsumer, AsyncPushConsumer
 from ._aio_iterators import AsyncScan, AsyncTail, Openings, log_iterator, queue_iterator
@@ -26,7 +25,7 @@ from ._aio_outbox import AsyncOutbox, stop_relays_of
 from ._append_order import AppendOrder
 from ._append_request import ManyRequest, SendRequest
 from ._arguments import Body, ProgressListener, Seconds
-from ._delegation import ask, in_thread, like
+from ._delegation import ask, in_thread
 from ._event_loop import ListenerInLoop
 from ._native import (
     AppendResult,
@@ -35,24 +34,20 @@ from ._native import (
     Filter,
     JobInfo,
     Message,
-    MessageView,
     Metrics,
     Positions,
     ReadableStore,
     RecoveryReport,
     ReplicationStatus,
-    Scan,
     Store,
     StoreReader,
     StoreStats,
-    Tail,
     Wait,
-    timeout_seconds,
 )
 from ._options import StoreOptions
 from ._pages import all_jobs_in_loop
 from ._waits import checked_timeout, end_of, result_in_loop, running_loop, woken
-from .errors import CorruptionError, Error, InvalidArgumentError
+from .errors import Error
 
 __all__ = [
     "AsyncConsumer",

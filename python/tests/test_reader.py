@@ -1,7 +1,6 @@
 """A store that is open for reading only, beside the store that writes it."""
 
 import asyncio
-import shutil
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 

@@ -11,7 +11,7 @@ use cairnlog::{
     Result, Scan, ScanOptions, StartFrom, Status, Store, Tail,
 };
 
-use crate::common::{LONG, patient_options};
+use crate::common::{LONG, patient_options, wait_until};
 use crate::roles::TestStore;
 
 in_each_role!(
@@ -33,6 +33,8 @@ in_each_role!(
     a_tail_that_begins_after_the_end_of_its_queue_fails,
     a_named_scan_that_does_not_wait_ends_beside_a_writer,
     a_named_scan_returns_each_message_that_was_flushed_before_its_call,
+    a_named_scan_reports_no_early_end_beside_a_quiet_writer,
+    a_bookmark_after_the_durable_end_asks_for_a_sync,
     a_named_scan_ends_for_good_before_unwanted_messages_that_are_not_durable,
     a_close_fails_a_read_that_has_messages_left,
     a_close_ends_a_wait_at_the_end_without_an_error,
@@ -437,10 +439,14 @@ fn a_named_scan_that_does_not_wait_ends_beside_a_writer() {
     (0..3).for_each(|_| _ = append(&store, "t", "a"));
     let mut scan = store.scan_with(&ScanOptions::new().name("export")).unwrap();
     let write = |_: &_| (0..2).for_each(|_| _ = append(&store, "t", "a"));
+    let begin = Instant::now();
     for expected in [3, 6] {
-        let syncs = store.leader().stats().syncs;
-        assert_eq!(scan.by_ref().take(999).inspect(write).count(), expected);
-        assert_eq!(store.leader().stats().syncs, syncs + 1);
+        let before = store.leader().stats().syncs;
+        let count = scan.by_ref().take(999).inspect(write).count();
+        let syncs = store.leader().stats().syncs - before;
+        // If the machine has paused, the writer has looked quiet.
+        let has_paused = begin.elapsed() >= Duration::from_millis(490) && count < 999;
+        assert!((count, syncs) == (expected, 1) || has_paused, "{count} messages, {syncs} syncs");
     }
     // This writer syncs by itself, so the scan never reaches the durable end.
     let end = store.max_offset();
@@ -661,4 +667,24 @@ fn a_bookmark_of_a_tail_outlasts_the_removal_of_other_messages() {
     let resumed = |bookmark| count(store.follow_from("t", bookmark, Filter::all()));
     assert_eq!(resumed(after_first), Ok(1));
     assert_eq!(resumed(at_beginning), Err(Status::OffsetOutOfRange));
+}
+
+fn a_named_scan_reports_no_early_end_beside_a_quiet_writer() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path(), &[]);
+    let mut scan = store.scan_with(&ScanOptions::new().name("uplink")).unwrap();
+    append(&store, "t", "a");
+    assert!(scan.next().is_some());
+    append(&store, "t", "a");
+    // This makes the message old, so a longer pause changes nothing.
+    thread::sleep(Duration::from_millis(600));
+    assert_eq!(scan.count(), 1);
+}
+
+fn a_bookmark_after_the_durable_end_asks_for_a_sync() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path(), &[]);
+    let end = append(&store, "other", "a");
+    assert_eq!(of_topic(&store, end, "*").unwrap().bookmark().unwrap().offset(), end);
+    wait_until(|| durable(&store) == end);
 }

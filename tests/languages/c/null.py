@@ -125,6 +125,7 @@ int main(int argc, char **argv) {
     cairn_job_list *job_list = nullptr;
     cairn_series_list *series_list = nullptr;
     cairn_worker_list *worker_list = nullptr;
+    cairn_follower_list *follower_list = nullptr;
     const cairn_recovery *recovery = cairn_store_recovery(store);
     CHECK_OK(cairn_store_append(store, &message, &append_result, &error));
     CHECK_OK(cairn_queue_open(store, text, 0, &queue, &error));
@@ -147,11 +148,13 @@ int main(int argc, char **argv) {
     CHECK_OK(cairn_outbox_new(CAIRN_STR("sqlite"), text, &outbox, &error));
     CHECK_OK(cairn_store_series(store, text, &series_list, &error));
     CHECK_OK(cairn_store_workers(store, text, &worker_list, &error));
+    CHECK_OK(cairn_store_followers(store, &follower_list, &error));
 
 @CALLS@
 
     cairn_outbox_free(outbox);
     cairn_worker_list_free(worker_list);
+    cairn_follower_list_free(follower_list);
     cairn_series_list_free(series_list);
     cairn_job_list_free(job_list);
     cairn_metrics_free(metrics);

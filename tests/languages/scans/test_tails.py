@@ -76,11 +76,11 @@ ROWS = {
         TAILS,
         ["BEGIN 0", APPEND, ("next 9 0", "got 0"), APPEND, ("next 9 0", "got 1")],
     ),
-    "a named scan that does not wait reports an end after one sync": (
+    "a named scan asks for another sync after its end, or when it waits": (
         ["named"],
         [
-            *("BEGIN 0", APPEND, ("next 9 0", "got 0"), APPEND, ("next 9 0", "got")),
-            *(("durable", "no"), ("next 9 0", "got 1"), APPEND, (f"next 9 {LONG}", "got 2")),
+            *("BEGIN 0", APPEND, ("next 9 0", "got 0"), ("next 9 0", "got"), APPEND),
+            *(("next 9 0", "got 1"), APPEND, (f"next 9 {LONG}", "got 2")),
         ],
     ),
     "a commit does not cover what was read ahead": (

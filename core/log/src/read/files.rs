@@ -79,12 +79,20 @@ impl WatchedLog {
         self.lacks_next_file() && self.lasting_failure().is_none() && self.failure.get().is_none()
     }
 
-    /// Keeps a call that blocks from taking the end of the known files for that of the log.
-    #[inline]
-    pub(super) fn wait_for_next_file(&self) {
-        if self.lacks_next_file() {
-            self.wait(None, &|| !self.awaits_next_file());
+    /// Like [`ScanEnd::check`], for a call that blocks. That must not take the end of the known
+    /// files for that of the log.
+    #[inline(always)]
+    pub(super) fn check_after_wait_for_file(&self) -> Result<()> {
+        if self.next_file.is_lacking.load(Ordering::Relaxed) || self.failure.get().is_some() {
+            return self.wait_for_next_file();
         }
+        Ok(())
+    }
+
+    #[cold]
+    fn wait_for_next_file(&self) -> Result<()> {
+        self.wait(None, &|| !self.awaits_next_file());
+        self.check()
     }
 
     /// Fails if the reader has lacked the next file for too long, and still cannot get it.

@@ -413,8 +413,7 @@ impl ReadableLog {
         self.check()?;
         if let WrittenBy::OtherProcess(watched) = &self.written_by {
             watched.update_end();
-            watched.wait_for_next_file();
-            ScanEnd::check(&**watched)?;
+            watched.check_after_wait_for_file()?;
             self.files.check_after_end()?;
         }
         Ok(&self.files)

@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use super::batches::Filled;
 use super::source::{ReadInto, Taken};
-use super::{IsOver, Scan};
+use super::{IsOver, Scan, open_reverse};
 use crate::commit_log::message_view::MessageView;
+use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::record::CrcCheck;
 use crate::runtime::error::Result;
 use crate::runtime::opaque::opaque_debug;
@@ -18,6 +19,8 @@ use crate::types::offset::PhysicalOffset;
 
 /// A scan falls behind if what it has not read grows by more than this.
 const BACKLOG_SLACK_BYTES: u64 = 2 << 10;
+/// A writer is not steady if its last message is so old.
+const QUIET_MS: u64 = 500;
 
 /// Decides where the log ends for a scan, if that is not simply the committed position of this
 /// process.
@@ -65,6 +68,7 @@ impl dyn ScanEnd {
 ///
 /// Beside a steady writer, the scan would find new messages for ever. So a round has only one sync.
 /// And since others can sync, too, it gets a fixed end when the scan falls behind the writer.
+/// Beside a quiet writer, the next round begins without a reported end.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Round {
     /// The end of the log when it has asked for its sync.
@@ -141,10 +145,31 @@ impl Scan {
             self.round.synced_to.get_or_insert(self.queue.published());
         }
         let step = call.at_end(&AtEnd { scan: self, awaits_sync })?;
-        if matches!(step, Step::TimedOut) {
-            self.round = Round::default();
+        if !matches!(step, Step::TimedOut) {
+            return Ok(step);
         }
-        Ok(step)
+        let Round { synced_to, end, .. } = std::mem::take(&mut self.round);
+        let is_cut_short = synced_to.into_iter().chain(end).any(|end| end < self.queue.published());
+        Ok(if is_cut_short && self.is_writer_quiet() { Step::Pause } else { step })
+    }
+
+    #[cold]
+    fn is_writer_quiet(&self) -> bool {
+        let last =
+            open_reverse(&self.queue, 0..self.queue.committed().get(), CrcCheck::Skip).next();
+        matches!(last, Some(Ok(last)) if SystemClock.age_ms(last.store_timestamp_ms()) >= QUIET_MS)
+    }
+
+    /// Asks for the sync of the records before an offset, if the scan has begun after the durable
+    /// end. Does not wait for it.
+    pub(super) fn begin_sync_before(&self, offset: u64) -> Result<()> {
+        let syncs = self.scan_end.as_ref().and_then(|scan_end| scan_end.syncs());
+        syncs.filter(|_| self.is_after_limit(offset)).map_or(Ok(()), |it| it.begin_sync().map(drop))
+    }
+
+    fn is_after_limit(&self, offset: u64) -> bool {
+        let last = self.scan_end.as_ref().zip(offset.checked_sub(1));
+        last.is_some_and(|(scan_end, last)| scan_end.limit(last) < offset)
     }
 
     /// Finishes a call on this thread, after its first search has found no message.
@@ -170,8 +195,7 @@ impl Scan {
         let Some(scan_end) = self.scan_end.as_ref().filter(|it| it.syncs().is_some()) else {
             return Unsynced::Nothing;
         };
-        let offset = self.offset().get();
-        if offset.checked_sub(1).is_some_and(|last| scan_end.limit(last) < offset) {
+        if self.is_after_limit(self.offset().get()) {
             return Unsynced::Something;
         }
         let end = self.end_of_call().min(self.round.synced_to.unwrap_or(u64::MAX));

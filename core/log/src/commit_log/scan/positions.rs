@@ -147,6 +147,7 @@ impl Scan {
 
     /// Like [`Self::bookmark`], for an earlier offset of the scan.
     pub(crate) fn bookmark_at(&self, offset: PhysicalOffset) -> Result<Bookmark> {
+        self.begin_sync_before(offset.get())?;
         let positions = self.positions();
         positions.at(positions.before_late(offset.get())?).map(Bookmark::of)
     }
