@@ -2900,6 +2900,8 @@ int64_t cairn_cursor_offset(const struct cairn_cursor *cursor);
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` for a reverse cursor and for that of a queue, and
 // `CAIRN_STATUS_STORE_CLOSED` if its store is closed.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_cursor_bookmark(const struct cairn_cursor *cursor,
                                    struct cairn_bookmark *out_bookmark,
@@ -2908,6 +2910,8 @@ cairn_status cairn_cursor_bookmark(const struct cairn_cursor *cursor,
 // Like `cairn_cursor_bookmark`, only for the messages before a physical offset, such as the
 // `end_offset` of the last one that you have handled. It refuses the same offsets as
 // `cairn_cursor_commit_to`.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_cursor_bookmark_at(const struct cairn_cursor *cursor,
                                       int64_t offset,
@@ -3454,6 +3458,8 @@ cairn_status cairn_store_next_queue_offset(const struct cairn_store *store,
 // position and lag.
 //
 // Free the list with `cairn_follower_list_free`. The store can be open for reading only.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_followers(const struct cairn_store *store,
                                    struct cairn_follower_list **out_list,
@@ -3461,8 +3467,11 @@ cairn_status cairn_store_followers(const struct cairn_store *store,
 
 // Deletes a name, so that it no longer keeps log files.
 //
-// `name` is the name of a scan. `*out_found` says whether there was such a name. The store can be
-// open for reading only. Gives `CAIRN_STATUS_STORE_LOCKED` if a scan holds the name.
+// `name` is the name of a scan. `*out_found` says whether there was such a name. The pointer can
+// be NULL. The store can be open for reading only. Gives `CAIRN_STATUS_STORE_LOCKED` if a scan
+// holds the name.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_delete_follower(const struct cairn_store *store,
                                          struct cairn_str name,
@@ -4063,16 +4072,22 @@ cairn_status cairn_worker_list_running(const struct cairn_worker_list *list,
 void cairn_worker_list_free(struct cairn_worker_list *list);
 
 // Returns the number of elements in the list.
+//
+// Also in cairnlog-lite.
 size_t cairn_follower_list_len(const struct cairn_follower_list *list);
 
 // Gives an element of the list. `index` counts from 0. Gives `CAIRN_STATUS_INVALID_ARGUMENT` if
 // there is none.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_follower_list_get(const struct cairn_follower_list *list,
                                      size_t index,
                                      struct cairn_follower *out_value);
 
 // Frees the list.
+//
+// Also in cairnlog-lite.
 void cairn_follower_list_free(struct cairn_follower_list *list);
 
 // ---- Transactions ----

@@ -56,8 +56,9 @@ pub unsafe extern "C" fn cairn_store_followers(
 
 /// Deletes a name, so that it no longer keeps log files.
 ///
-/// `name` is the name of a scan. `*out_found` says whether there was such a name. The store can be
-/// open for reading only. Gives `CAIRN_STATUS_STORE_LOCKED` if a scan holds the name.
+/// `name` is the name of a scan. `*out_found` says whether there was such a name. The pointer can
+/// be NULL. The store can be open for reading only. Gives `CAIRN_STATUS_STORE_LOCKED` if a scan
+/// holds the name.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_delete_follower(
@@ -67,12 +68,12 @@ pub unsafe extern "C" fn cairn_store_delete_follower(
     out_error: *mut *mut cairn_error,
 ) -> cairn_status {
     boundary!(out_error, {
-        let out_found = require!(out out_found);
+        let out_found = optional!(out out_found);
         let store = require!(store);
         let name = text!(name, InvalidArgument);
         let _inside = store.fence.enter();
         let result = store.opened.delete_follower(name)?;
-        out_found.set(result);
+        out_found.inspect(|out| out.set(result));
         Ok(())
     })
 }

@@ -157,6 +157,8 @@ fn structs_are_as_long_as_the_header_says() {
         ("cairn_job", size_of::<crate::results::cairn_job>()),
         ("cairn_series", size_of::<crate::results::cairn_series>()),
         ("cairn_worker", size_of::<crate::results::cairn_worker>()),
+        ("cairn_follower", size_of::<crate::log_results::cairn_follower>()),
+        ("cairn_bookmark", size_of::<crate::bookmark::cairn_bookmark>()),
         ("cairn_listener_state", size_of::<crate::results::cairn_listener_state>()),
         ("cairn_delay", size_of::<crate::delays::cairn_delay>()),
         ("cairn_recovery_report", size_of::<cairn_recovery_report>()),

@@ -37,7 +37,7 @@ __all__ = [
     "OPTION_NAMES", "READ_OUTCOMES", "RECOVERY_PHASES", "RESTORED", "STATUSES", "VERSION",
     "_restore", "AppendResult", "Backlog", "BackupReport", "Batch", "CompletionGroup", "Consumer",
     "DelayedMessage", "DelayedMessages", "Delivery", "Filter", "GroupProgress", "Histogram",
-    "JobError", "JobInfo", "JobPage", "SeriesInfo", "WorkerInfo",
+    "Call", "FollowerInfo", "JobError", "JobInfo", "JobPage", "SeriesInfo", "WorkerInfo",
     "OutboxMetrics", "OutboxTable", "RelayPass", "RelayStop",
     "ListenerLoop", "ListenerState", "MappedBytes", "Message", "MessageView",
     "Metrics", "Positions", "QueueAppender", "QueueRange", "ReadableStore", "RecoveryProgress",

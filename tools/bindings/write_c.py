@@ -6,7 +6,7 @@ SPDX-License-Identifier: Apache-2.0
 import re
 from collections.abc import Callable, Iterator
 
-from kinds import COUNT, MESSAGE, OPTIONAL_ERROR, TEXT, Call, Field, Record, Value, fill
+from kinds import COUNT, FOUND, MESSAGE, OPTIONAL_ERROR, TEXT, Call, Field, Record, Value, fill
 from layout import Files, comment, paragraphs, replace_part, rust
 from records import RECORDS
 from table import CALLS
@@ -230,6 +230,7 @@ def function(call: Call) -> str:
     parameters += [f"{it.name}: {it.c.type}" for it in call.arguments]
     parameters += [f"out_{name}: *mut {c_type(value)}" for name, value, _, _ in outs]
     before, after = [], []
+    may_omit = call.writes or call.result is FOUND
     for name, value, source, what in outs:
         if value.listed and value.c:
             before.append(f"let out_{name} = require!(out out_{name}).clear();")
@@ -239,15 +240,15 @@ def function(call: Call) -> str:
             continue
         form, method = ("struct", "write") if value.record else ("out", "set")
         written = f"{method}({fill(value.c.code if value.c else '', source)})"
-        macro = "optional" if call.writes else "require"
+        macro = "optional" if may_omit else "require"
         before.append(f"let out_{name} = {macro}!({form} out_{name});")
-        after.append(f"out_{name}.{f'inspect(|out| out.{written})' if call.writes else written};")
+        after.append(f"out_{name}.{f'inspect(|out| out.{written})' if may_omit else written};")
         if what or value.cpp == "cairn_job_state":
             what = what or f"a `{value.cpp}`"
             said.append(f"`*out_{name}` {'says' if what.startswith('whether') else 'is'} {what}.")
     if any(it.cpp == "cairn_job_set" for it in call.arguments):
         said.insert(0, "The state is a `cairn_job_set`.")
-    if outs and call.writes:
+    if outs and may_omit:
         said.append("The pointers can be NULL." if len(outs) > 1 else "The pointer can be NULL.")
     if call.result is OPTIONAL_ERROR:
         said.append(f"Gives {call.returns}.")

@@ -95,6 +95,10 @@ impl AnyQueues {
 
     pub(super) fn is_closed(&self) -> bool {
         match self {
+            // A reader ends its waits a moment before it closes its log.
+            Self::Local(Reading { source: Source::WatchedStore(watched), .. }) => {
+                watched.of_log.is_closed()
+            }
             Self::Local(reading) => reading.log.committed().is_closed(),
             Self::Remote(queues) => queues.is_closed(),
         }
