@@ -11,7 +11,7 @@ use crate::runtime::error::Result;
 use crate::runtime::step::{Call, Step};
 use crate::types::offset::PhysicalOffset;
 
-/// The window of [`ReadAhead::fill`] doubles with each read. So a program that stops early has paid
+/// The window of [`ReadAhead::fill`] grows with each read. So a program that stops early has paid
 /// for little more than it has got.
 const FIRST_WINDOW_BYTES: usize = 4 << 10;
 const MAX_WINDOW_BYTES: usize = 1 << 20;
@@ -77,7 +77,10 @@ impl<S: Source + ?Sized> ReadAhead<S> {
             let step = self.source.step(call, window_bytes, sink);
             match self.after(step)? {
                 Step::Read { is_at_end: true } => {}
-                Step::Read { .. } => self.window_bytes = MAX_WINDOW_BYTES.min(2 * window_bytes),
+                Step::Read { .. } => {
+                    let growth = if is_long { 4 } else { 2 };
+                    self.window_bytes = MAX_WINDOW_BYTES.min(growth * window_bytes);
+                }
                 other => return Ok(other),
             }
         }

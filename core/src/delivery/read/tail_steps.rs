@@ -57,7 +57,8 @@ pub(super) fn step<R: QueueReader>(
     }
     // A buffer would keep the files of the messages that nobody has asked for yet.
     let may_read_on = !matches!(sink, ReadInto::Buffer { .. });
-    let mut bytes_left = window_bytes;
+    // Without a further read, the messages are at hand, and a window would save nothing.
+    let mut bytes_left = if may_read_on { window_bytes } else { usize::MAX };
     loop {
         let Some(buffer) = reader.next_buffer() else {
             if may_read_on && matches!(advance(reader, &mut Call::further()), Ok(Step::Read { .. }))
