@@ -74,7 +74,7 @@ impl RequestedScan {
         let scan = self.continued_at(PhysicalOffset::new(position), until)?;
         self.tables.clone_from(&tables);
         let skips_damage = self.request.options.on_damage == OnDamage::Skip;
-        Ok(Stream { _store: store, scan, skips_damage, skipped: self.skipped.clone(), tables })
+        Ok(Stream { store, scan, skips_damage, skipped: self.skipped.clone(), tables })
     }
 
     fn tables_at(&self, position: u64) -> Option<&Arc<Tables>> {

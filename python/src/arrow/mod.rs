@@ -26,7 +26,7 @@ const BATCH_BYTES: usize = 4 << 20;
 /// The messages of a table: those of a scan, up to its present end.
 pub(crate) struct Stream {
     /// Keeps the store open, unless the program closes it.
-    pub(crate) _store: StoreHandle,
+    pub(crate) store: StoreHandle,
     pub(crate) scan: Scan,
     pub(crate) skips_damage: bool,
     pub(crate) skipped: Skipped,
@@ -157,7 +157,10 @@ impl Batches for Messages {
 
 impl Messages {
     fn read_batch(&mut self) -> Result<Option<Array>> {
-        let Stream { scan, skips_damage, skipped, .. } = &mut self.stream;
+        let Stream { store, scan, skips_damage, skipped, .. } = &mut self.stream;
+        if !self.has_ended && store.is_closed() {
+            return Err(Error::new(Status::StoreClosed, "the store was closed"));
+        }
         let mut table = std::mem::take(&mut self.table);
         let mut size = Ok(0);
         while !self.has_ended && size.as_ref().is_ok_and(|bytes| *bytes < BATCH_BYTES) {
